@@ -17,6 +17,7 @@ import { overTransport, type Upstream } from './upstream/attempt.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
 import { hedging } from './upstream/hedge.ts';
 import { idempotencyKeys } from './upstream/idempotency.ts';
+import { takingTurns } from './upstream/large-responses.ts';
 import { rereadAtLeader } from './upstream/leader-contact.ts';
 import { compose, type Dispatch, type Layer } from './upstream/request.ts';
 import { retrying } from './upstream/retry.ts';
@@ -52,6 +53,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
     // Opening a write session belongs to no client's request, so it is not traced.
     idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
     processLimit(upstream),
+    takingTurns(settings, upstream.clock),
     // Views refresh through this stack, so the caches are created after it.
     conditionalReads(() => caches.retained),
     coalescer.layer,

@@ -202,7 +202,7 @@ const SETTINGS = {
     default: '134217728',
   }),
   responseLimitBytes: setting('GATEWAY_RESPONSE_BUFFER_LIMIT', {
-    help: 'Largest response that is buffered for coalescing and caching, in bytes. Larger responses are streamed.',
+    help: 'Largest response that is buffered for retries and caching, in bytes. Larger responses are streamed, unless coalesced requests can share them.',
     type: integer(0, 2 ** 30),
     default: '1048576',
     alias: 'GATEWAY_ANSWER_LIMIT',
@@ -260,7 +260,7 @@ const SETTINGS = {
     scope: 'node',
   }),
   requestTimeoutMs: setting('GATEWAY_REQUEST_TIMEOUT', {
-    help: 'Time allowed for receiving an HTTP/1.1 request, after which it receives 408. Headers are allowed at most 1m. An HTTP/2 upload is reset after a pause of this length.',
+    help: 'Time allowed for receiving an HTTP/1.1 request, after which it receives 408. Headers are allowed at most 1m. An HTTP/2 upload is reset after a pause of this length. A large response that has waited this long for memory becomes a 503.',
     type: duration(100, 86_400_000),
     default: '5m',
     scope: 'server',

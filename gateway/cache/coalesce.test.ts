@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { textHash } from '../../shared/collections/text-hash.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
@@ -144,21 +145,40 @@ describe('reads', () => {
     expect(await textOf(late)).toBe('fine');
   });
 
-  test('a stream goes to one caller and the others send their own requests', async () => {
+  /** Two callers share a request whose response is streamed. */
+  async function streamedToTwo(body) {
     const { read, open } = setUp();
     void read();
     const late = [read(), read()];
     open[0]?.finish(buffered('x'));
     await settle();
-    open[1]?.finish({
-      status: 200,
-      headers: [],
-      body: new Response('streamed').body ?? new ReadableStream(),
-    });
-    await settle();
-    expect(open.length).toBe(3);
+    open[1]?.finish({ status: 200, headers: [], body: ReadableStream.from(body) });
+    return { late, open };
+  }
+
+  test('the callers of a streamed response share one copy of it', async () => {
+    const { late, open } = await streamedToTwo([Buffer.from('str'), Buffer.from('eamed')]);
+    const [a, b] = await Promise.all(late);
+    expect([a.body === b.body, await textOf(a), open.length]).toEqual([true, 'streamed', 2]);
+  });
+
+  test('a stream that is too long to share goes to one caller, and the others send their own requests', async () => {
+    const { late, open } = await streamedToTwo(Array(40).fill(Buffer.alloc(2 ** 20, 'a')));
+    await eventually(() => open.length === 3);
     open[2]?.finish(buffered('own'));
-    expect((await Promise.all(late.map(textOf))).toSorted()).toEqual(['own', 'streamed']);
+    expect((await Promise.all(late.map(textOf))).map(({ length }) => length)).toEqual([40 * 2 ** 20, 3]);
+  });
+
+  test('if a shared stream breaks off, all callers send their own requests', async () => {
+    const { late, open } = await streamedToTwo(
+      (async function* () {
+        yield Buffer.from('str');
+        throw new Error('broken');
+      })(),
+    );
+    await eventually(() => open.length === 4);
+    for (const { finish } of open.slice(2)) finish(buffered('own'));
+    expect(await Promise.all(late.map(textOf))).toEqual(['own', 'own']);
   });
 });
 

@@ -13,7 +13,15 @@ import { SlotMap } from '../../shared/collections/slots.ts';
 import { textHash } from '../../shared/collections/text-hash.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { discard, headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { collect } from '../../shared/http/body.ts';
+import { responseMemory } from '../../shared/http/response-memory.ts';
+import {
+  discard,
+  headerOf,
+  isBuffered,
+  type StreamedResponse,
+  type UpstreamResponse,
+} from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {
   type Dispatch,
@@ -49,6 +57,8 @@ export interface Coalescer {
 const MIN_SHARED_WAIT_MS = 30_000;
 /** Watchers with different waits get queries of their own only while less than this share of the capacity is in use. */
 const SPARE_SHARE = 1 / 8;
+/** A larger response takes so long to receive that its callers are better off with requests of their own. */
+const MAX_SHARED_BYTES = 32 * 1024 * 1024;
 
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
@@ -57,6 +67,7 @@ interface Caller {
   latestMs: number;
   readonly waitMs: number;
   readonly cancel: Cancellation;
+  readonly mayWait: boolean | undefined;
   readonly resolve: (response: UpstreamResponse) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -209,10 +220,10 @@ function waitGroup({ kind }: PoolRequest): string {
 function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<UpstreamResponse> {
   const waitMs = request.kind.blocking?.waitMs ?? 0;
   const nowMs = waitMs === 0 ? 0 : clock.monotonicMs();
-  const { cancel } = request;
+  const { cancel, mayWait } = request;
   return new Promise((resolve, reject) => {
     const latestMs = nowMs + longestWaitMs(waitMs);
-    const caller: Caller = { dueMs: nowMs + waitMs, latestMs, waitMs, cancel, resolve, reject };
+    const caller: Caller = { dueMs: nowMs + waitMs, latestMs, waitMs, cancel, mayWait, resolve, reject };
     if (flight.late === NO_CALLERS) flight.late = new Set();
     flight.late.add(caller);
     cancel.add(() => {
@@ -301,7 +312,7 @@ function takeServed(flight: Flight, nowMs: number): Caller[] {
   return served;
 }
 
-/** A streamed response has one reader, so the other callers resend with a minimal wait. */
+/** A streamed response has one reader. Unless it can be buffered, the other callers resend with a minimal wait. */
 function distribute(
   response: UpstreamResponse,
   served: readonly Caller[],
@@ -309,17 +320,43 @@ function distribute(
   dispatch: Dispatch,
   clock: Clock,
 ): void {
+  const [first] = served;
   if (isBuffered(response)) {
     const dated = served.length > BATCH_SIZE ? { receivedMs: clock.monotonicMs(), ...response } : response;
     inBatches(served, ({ resolve }) => resolve(dated), clock);
-    return;
+  } else if (first === undefined) discard(response);
+  else if (served.length === 1) first.resolve(response);
+  else {
+    const resend = ({ cancel, mayWait, resolve, reject }: Caller) =>
+      dispatch({ ...withWait(request, 1), cancel, mayWait }).then(resolve, reject);
+    bufferForAll({ receivedMs: clock.monotonicMs(), ...response }).then(
+      (result) => {
+        if (isBuffered(result)) return distribute(result, served, request, dispatch, clock);
+        first.resolve(result);
+        inBatches(served.slice(1), resend, clock);
+      },
+      // The body broke off, and no retry covers it any more.
+      () => inBatches(served, resend, clock),
+    );
   }
-  const [first, ...others] = served;
-  if (first === undefined) discard(response);
-  else first.resolve(response);
-  const resend = ({ cancel, resolve, reject }: Caller) =>
-    dispatch({ ...withWait(request, 1), cancel }).then(resolve, reject);
-  inBatches(others, resend, clock);
+}
+
+/** @returns the response, buffered if memory allows */
+async function bufferForAll(response: StreamedResponse): Promise<UpstreamResponse> {
+  let heldBytes = response.bufferedBytes ?? 0;
+  responseMemory.add(heldBytes);
+  try {
+    const body = await collect(response.body, MAX_SHARED_BYTES, (bytes) => {
+      heldBytes += bytes;
+      responseMemory.add(bytes);
+      return responseMemory.fits(0);
+    });
+    return body instanceof Uint8Array
+      ? { ...response, body }
+      : { ...response, body, bufferedBytes: heldBytes };
+  } finally {
+    responseMemory.add(-heldBytes);
+  }
 }
 
 /** Responses written per event loop iteration, which takes about 10 ms. */

@@ -32,6 +32,8 @@ export interface BufferedResponse extends ResponseHead {
 /** A response with a single reader. Cancelling the stream cancels the upstream request. */
 export interface StreamedResponse extends ResponseHead {
   readonly body: ReadableStream<Uint8Array>;
+  /** How much of a large body has been received ahead of its reader, at most. */
+  readonly bufferedBytes?: number;
 }
 
 export type UpstreamResponse = BufferedResponse | StreamedResponse;

@@ -113,6 +113,7 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
       body,
       kind: body.kind === 'stream' ? { ...kind, replay: 'never' } : kind,
       cancel: gone,
+      mayWait: kind.isShareable && body.kind !== 'stream',
     });
   };
 }

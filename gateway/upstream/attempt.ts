@@ -137,6 +137,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       digest,
       body,
       delivery: kind.delivery,
+      mayDrop: request.mayWait,
       isBlockingQuery: isBlocking,
       timeoutMs: limitMs(request, settings),
       onStart,

@@ -26,6 +26,8 @@ export interface PoolRequest {
   readonly limitMs?: number | undefined;
   /** A small read whose client cannot wait for failure detection. It may be hedged to several servers. */
   readonly isUrgent?: boolean | undefined;
+  /** A client's read whose large response waits for memory. The gateway's own reads never do. */
+  readonly mayWait?: boolean | undefined;
 }
 
 /** The possible side effects of one client write's upstream requests. Mutable, and shared only among those requests. */
@@ -59,9 +61,22 @@ export function internalRead(target: string, headers: HeaderList, cancel = new C
 
 /** Fills in the optional fields. Layers read and copy requests several times faster if all have the same shape. */
 export function poolRequest(given: PoolRequest): Required<Omit<PoolRequest, 'effects'>> {
-  const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent } =
-    given;
-  return { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent };
+  const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs } = given;
+  const { isUrgent, mayWait } = given;
+  return {
+    method,
+    target,
+    headers,
+    body,
+    kind,
+    cancel,
+    requestId,
+    digest,
+    retryForMs,
+    limitMs,
+    isUrgent,
+    mayWait,
+  };
 }
 
 /** Copies a request with a new target. */

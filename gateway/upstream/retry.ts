@@ -187,6 +187,7 @@ function attemptOn(node: PoolNode, request: PoolRequest): Required<Omit<Attempt,
     retryForMs,
     limitMs,
     isUrgent,
+    mayWait: request.mayWait,
     node,
   };
 }

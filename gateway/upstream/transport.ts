@@ -21,6 +21,8 @@ export interface UpstreamRequest {
   readonly body: RequestBody;
   /** 'whole' buffers the response up to the transport's limit; 'stream' forwards it immediately. */
   readonly delivery: 'whole' | 'stream';
+  /** Whether a large 200 response that does not fit into memory gets the body `DROPPED`. A transport may ignore it. */
+  readonly mayDrop?: boolean | undefined;
   /** Selects the connection pool for long-lived requests. */
   readonly isBlockingQuery: boolean;
   /** First-byte timeout; 0 disables it. */

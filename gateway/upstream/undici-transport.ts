@@ -3,9 +3,17 @@
 import { Readable } from 'node:stream';
 import { buildConnector, type Dispatcher, type Pool } from 'undici';
 import { concatChunks } from '../../shared/http/body.ts';
+import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
 import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
-import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import {
+  EMPTY,
+  type HeaderList,
+  headerOf,
+  type RequestBody,
+  type UpstreamResponse,
+} from '../http/message.ts';
 import { AgentPools, type AgentPoolsOptions } from './agent-pools.ts';
+import { DROPPED, receivingBytes } from './large-responses.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 export interface UndiciTransportOptions extends Omit<AgentPoolsOptions, 'connect'> {
@@ -105,6 +113,8 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   #status = 0;
   #headers: string[] = [];
   #collecting: Collecting = { stage: 'head' };
+  /** Counted in `responseMemory` until the promise settles. */
+  #reservedBytes = 0;
 
   constructor(
     request: UpstreamRequest,
@@ -145,13 +155,16 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
     } else if (now.stage === 'whole') {
       now.chunks.push(chunk);
       now.size += chunk.length;
-      if (now.size > this.#limitBytes) this.#beginStream(now.chunks);
+      const isLarge = now.size > Math.min(LARGE_RESPONSE_BYTES, this.#limitBytes);
+      if (isLarge && this.#reservedBytes === 0 && !this.#reserve()) this.#drop(controller);
+      else if (now.size > this.#limitBytes) this.#beginStream(now.chunks);
     }
   }
 
   onResponseEnd(): void {
     const now = this.#collecting;
     this.#collecting = { stage: 'done' };
+    this.#release();
     if (now.stage === 'stream') now.sink.close();
     else if (now.stage === 'whole')
       this.#resolve({
@@ -165,6 +178,28 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
     this.#fail(this.#abandoned ?? classify(error, this.#controller !== undefined));
   }
 
+  /** @returns false if the response must be dropped */
+  #reserve(): boolean {
+    const lengthBytes = Number(headerOf(this.#headers, 'content-length'));
+    const bytes = receivingBytes(lengthBytes, this.#limitBytes);
+    const mayDrop = this.#request.mayDrop && this.#status === 200 && !(lengthBytes <= LARGE_RESPONSE_BYTES);
+    if (mayDrop && !responseMemory.admits(bytes)) return false;
+    this.#reservedBytes = bytes;
+    responseMemory.add(bytes);
+    return true;
+  }
+
+  #release(): void {
+    if (this.#reservedBytes > 0) responseMemory.add(-this.#reservedBytes);
+    this.#reservedBytes = 0;
+  }
+
+  #drop(controller: Dispatcher.DispatchController): void {
+    this.#collecting = { stage: 'done' };
+    this.#resolve({ status: this.#status, headers: this.#headers, body: DROPPED });
+    controller.abort(new UpstreamError('abandoned', 'the response does not fit into memory'));
+  }
+
   #abandon(reason: UpstreamError): void {
     if (this.#collecting.stage === 'done') return;
     this.#abandoned = reason;
@@ -176,6 +211,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   #fail(error: UpstreamError): void {
     const now = this.#collecting;
     this.#collecting = { stage: 'done' };
+    this.#release();
     if (now.stage === 'stream') now.sink.error(error);
     else if (now.stage !== 'done') this.#reject(error);
   }
@@ -195,7 +231,9 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
       },
       { highWaterMark: STREAM_BUFFER_BYTES, size: (chunk) => chunk?.length ?? 0 },
     );
-    this.#resolve({ status: this.#status, headers: this.#headers, body });
+    const bufferedBytes = head.length === 0 ? 0 : this.#limitBytes + STREAM_BUFFER_BYTES;
+    this.#release();
+    this.#resolve({ status: this.#status, headers: this.#headers, body, bufferedBytes });
   }
 }
 

@@ -9,8 +9,9 @@ import { messageOf } from '../../shared/errors.ts';
 import { collect } from '../../shared/http/body.ts';
 import { CONNECTION_LIMIT_HEADER, TOO_MANY_CONNECTIONS } from '../../shared/http/connection-limit.ts';
 import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
+import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
-import type { WireError } from '../../shared/wire/frames.ts';
+import { WINDOW_BYTES, type WireError } from '../../shared/wire/frames.ts';
 import {
   DIGEST_HEADER,
   headerParser,
@@ -20,8 +21,17 @@ import {
   UPGRADE_PROTOCOL,
 } from '../../shared/wire/http.ts';
 import type { StreamListener } from '../../shared/wire/stream.ts';
-import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import {
+  discard,
+  EMPTY,
+  type HeaderList,
+  headerOf,
+  isBuffered,
+  type RequestBody,
+  type UpstreamResponse,
+} from '../http/message.ts';
 import { setExtendedTimer } from './connect-times.ts';
+import { DROPPED, receivingBytes } from './large-responses.ts';
 import { isRefusedConnection } from './refused-connection.ts';
 import { MAX_DISTANCE_MS } from './round-trips.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -140,6 +150,27 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     return watchResponses.admit()?.then(() => ({ ...response, receivedMs })) ?? response;
   };
 
+  /** Buffers a body up to the limit, and counts `bytes` until the response is passed on. */
+  const receiveLarge = async (
+    { isBlockingQuery }: UpstreamRequest,
+    response: UpstreamResponse,
+    bytes: number,
+  ): Promise<UpstreamResponse> => {
+    responseMemory.add(bytes);
+    try {
+      if (isBuffered(response)) return isBlockingQuery ? await paced(response) : response;
+      // Buffering a body that is known to exceed the limit would only take memory.
+      if (lengthOf(response) > responseLimitBytes) return { ...response, bufferedBytes: WINDOW_BYTES };
+      const body = await collect(response.body, responseLimitBytes);
+      if (body instanceof Uint8Array) return { ...response, body };
+      return { ...response, body, bufferedBytes: responseLimitBytes + WINDOW_BYTES };
+    } catch (error) {
+      throw upstreamError(error as WireError);
+    } finally {
+      responseMemory.add(-bytes);
+    }
+  };
+
   const call = (
     baseUrl: string,
     connection: Connection,
@@ -166,18 +197,17 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       const deadline: Deadline = { atMs: clock.monotonicMs() + timeoutMs, connectingTo, abandon };
       let slot: number | undefined;
       const listener: StreamListener = {
-        answered(status, text, response) {
+        answered(status, text, received) {
           deadline.atMs = Number.POSITIVE_INFINITY;
-          const received = parseHeaders(text);
-          if (response instanceof Uint8Array && request.isBlockingQuery)
-            resolve(paced({ status, headers: received, body: response }));
-          else if (response instanceof Uint8Array || delivery === 'stream')
-            resolve({ status, headers: received, body: response } as UpstreamResponse);
-          else
-            collect(response, responseLimitBytes).then(
-              (collected) => resolve({ status, headers: received, body: collected } as UpstreamResponse),
-              (error: WireError) => reject(upstreamError(error)),
-            );
+          const response = { status, headers: parseHeaders(text), body: received } as UpstreamResponse;
+          if (isBuffered(response) && response.body.length <= LARGE_RESPONSE_BYTES)
+            return resolve(request.isBlockingQuery ? paced(response) : response);
+          if (delivery === 'stream') return resolve(response);
+          const bytes = receivingBytes(lengthOf(response), responseLimitBytes);
+          if (!request.mayDrop || status !== 200 || responseMemory.admits(bytes))
+            return void receiveLarge(request, response, bytes).then(resolve, reject);
+          resolve({ ...response, body: DROPPED });
+          discard(response);
         },
         closed(error) {
           if (slot !== undefined) deadlines.remove(slot);
@@ -189,12 +219,12 @@ export function createWireTransport(options: WireTransportOptions): Transport {
           else if (error !== undefined) reject(upstreamError(error));
         },
       };
-      const isBuffered = body.kind !== 'stream';
+      const isComplete = body.kind !== 'stream';
       const stream = connection.request(
         head,
         body.kind === 'bytes' ? body.bytes : EMPTY,
         listener,
-        isBuffered,
+        isComplete,
       );
       if (timeoutMs > 0 && !stream.isClosed) {
         slot = deadlines.add(deadline);
@@ -202,7 +232,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       }
       if (connection.unsentRequests >= (method === 'GET' ? READS_PER_BATCH : WRITES_PER_BATCH))
         connection.flush();
-      if (!isBuffered)
+      if (!isComplete)
         stream
           .writeAll(body.chunks)
           .catch((error: unknown) => abandon(new UpstreamError('broken', messageOf(error), error)));
@@ -338,6 +368,11 @@ function upgrade(dispatcher: Agent, origin: string, signal: AbortSignal): Promis
       },
     );
   });
+}
+
+/** @returns NaN if it is unknown */
+function lengthOf(response: UpstreamResponse): number {
+  return isBuffered(response) ? response.body.length : Number(headerOf(response.headers, 'content-length'));
 }
 
 /** Adds the HTTP framing header, on which the agent's size errors depend. */

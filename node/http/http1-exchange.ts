@@ -34,7 +34,6 @@ export function enableFastPath(server: Server, options: Http1Options): FastPath 
     ...options,
     requestTimeoutMs: undefined,
     idleMs: Number.POSITIVE_INFINITY,
-    stallMs: Number.POSITIVE_INFINITY,
     openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver(socket) {
       builtIn(socket);
@@ -68,6 +67,10 @@ class Http1Exchange implements FastExchange, Outgoing {
     this.#socket = socket;
     this.#request = { method, url: target, rawHeaders: headers, socket, body, clientAddress };
     this.#options = options;
+  }
+
+  get socket(): Socket {
+    return this.#socket;
   }
 
   get destroyed(): boolean {
@@ -106,7 +109,7 @@ class Http1Exchange implements FastExchange, Outgoing {
     this.headersSent = true;
   }
 
-  write(piece: string | Uint8Array): boolean {
+  write(piece: string | Uint8Array, written?: (error?: Error | null) => void): boolean {
     const socket = this.#socket;
     if (this.#isEnded || this.destroyed) return false;
     const bytes = typeof piece === 'string' ? Buffer.from(piece) : piece;
@@ -114,7 +117,9 @@ class Http1Exchange implements FastExchange, Outgoing {
     if (this.#head !== '') socket.write(this.#head, 'latin1');
     this.#head = '';
     // An empty chunk would end the body.
-    if (bytes.length > 0 && this.#framing !== 'none') writePart(socket, bytes, this.#framing === 'chunked');
+    if (bytes.length > 0 && this.#framing !== 'none')
+      writePart(socket, bytes, this.#framing === 'chunked', written);
+    else if (written !== undefined) queueMicrotask(written);
     socket.uncork();
     return !socket.writableNeedDrain;
   }

@@ -38,6 +38,8 @@ export function http2Request(stream: ServerHttp2Stream, headers: IncomingHttpHea
 }
 
 export class Http2Response implements Outgoing {
+  /** Whether the body goes through `write` instead of `writePart`. */
+  mayStall = false;
   readonly #stream: ServerHttp2Stream;
   readonly #isHead: boolean;
   #headers: OutgoingHttpHeaders = {};
@@ -85,10 +87,10 @@ export class Http2Response implements Outgoing {
     return this.#isHead || this.destroyed || this.#stream.write(chunk);
   }
 
-  /** Like `write`, followed by a wait for 'drain' or 'close'. */
-  async writeLarge(chunk: Uint8Array): Promise<void> {
+  /** Like `write`, but in slices, and a client that stalls loses the response. @returns a promise if the next must wait */
+  writePart(part: Uint8Array): Promise<void> | undefined {
     this.flushHeaders();
-    if (!this.#isHead && !this.destroyed) await writeBodyPart(this.#stream, chunk);
+    return this.#isHead || this.destroyed ? undefined : writeBodyPart(this.#stream, part);
   }
 
   end(body?: Uint8Array | string, encoding?: 'latin1'): void {

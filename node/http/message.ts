@@ -1,6 +1,7 @@
 /** Request and response interfaces common to HTTP/1.1 and multiplexed gateway connections. */
 
 import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { ReadableStream as NodeReadableStream } from 'node:stream/web';
 import type { Body } from '../../shared/http/body.ts';
@@ -37,9 +38,15 @@ export interface Outgoing {
   readonly headersSent: boolean;
   /** The whole response was flushed before it closed. */
   readonly writableFinished: boolean;
+  /** Set over HTTP/1.1. */
+  readonly socket?: Socket | null;
   writeHead(status: number, headers: string[]): unknown;
-  /** Returns false if the caller should wait for 'drain'. */
-  write(piece: string | Uint8Array): boolean;
+  /**
+   * Returns false if the caller should wait for 'drain'.
+   *
+   * @param written called only by a response with a `socket`
+   */
+  write(piece: string | Uint8Array, written?: (error?: Error | null) => void): boolean;
   end(): unknown;
   end(body: Uint8Array): unknown;
   end(body: string, encoding: 'latin1'): unknown;

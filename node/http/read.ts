@@ -2,14 +2,17 @@
  * Serves read endpoints: parses parameters and responds with the rendered body and query metadata headers.
  */
 
+import { chain } from '../../shared/async/maybe-promise.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { renderJson } from '../../shared/formats/json.ts';
 import { emptyJson } from '../lib/go-json.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../rpc/backend.ts';
 import { discardBody } from '../rpc/chunked-body.ts';
+import { REPLY_DROPPED } from '../rpc/connection-pool.ts';
 import type { AnyEndpoint, ReadEndpoint } from '../rpc/endpoint.ts';
 import type { ListModifiers } from '../rpc/endpoints.ts';
 import { isCachedRequest, readCached } from './cached-read.ts';
+import { inTurn, withinMemory } from './large-replies.ts';
 import { type ParsedReadOptions, type ReadStyle, readOptions } from './read-options.ts';
 import {
   errorReply,
@@ -56,12 +59,18 @@ export function serveRead<Args, Result>(
   style: ServeStyle,
   render: (reply: JsonReply, headers: readonly string[]) => Reply = renderWhole,
 ): Promise<Reply> {
-  const parsed = readOptions(request, style);
+  const parsed = attemptOptions(request, style);
   if (style.isDiscovery === true && namesPeer(request)) render = emptyResultRenderer(request, endpoint);
-  const failed = (error: unknown) => failedRead(request.interruption ?? error, style);
+  const again = () => serveRead(request, endpoint, args, style, render);
+  const failed = (error: unknown) => failedAttempt(request, error, style, again);
   if (style.isCacheable === true && isCachedRequest(request))
     return readCached(request, endpoint, args, parsed).then(
-      ({ reply, headers }) => render(reply, [...successHeaders(reply.meta, parsed, style), ...headers]),
+      ({ reply, headers }) =>
+        withinMemory(
+          request,
+          render(reply, [...successHeaders(reply.meta, parsed, style), ...headers]),
+          again,
+        ),
       failed,
     );
   const { backend } = request.context.dependencies;
@@ -71,8 +80,29 @@ export function serveRead<Args, Result>(
     isTranslated ? readWanJson(backend, endpoint, args, options) : backend.readJson(endpoint, args, options),
   ).then((reply) => {
     const rendered = render(reply, successHeaders(reply.meta, parsed, style));
-    return reply.stamp === undefined ? rendered : { ...rendered, stamp: reply.stamp };
+    return withinMemory(
+      request,
+      reply.stamp === undefined ? rendered : { ...rendered, stamp: reply.stamp },
+      again,
+    );
   }, failed);
+}
+
+/** A blocking query that is repeated in its turn has had its wait. */
+function attemptOptions(request: HttpRequest, style: ServeStyle): ParsedReadOptions {
+  const parsed = readOptions(request, style);
+  request.mayWait ??= request.method === 'GET';
+  const isRepeated = request.method === 'GET' && !request.mayWait;
+  return isRepeated ? { ...parsed, options: { ...parsed.options, waitMs: 1 } } : parsed;
+}
+
+function failedAttempt(
+  request: HttpRequest,
+  error: unknown,
+  style: ServeStyle,
+  again: () => Promise<Reply>,
+): Reply | Promise<Reply> {
+  return error === REPLY_DROPPED ? inTurn(request, again) : failedRead(request.interruption ?? error, style);
 }
 
 /** Peering is unsupported, so a `?peer` query has an empty result. */
@@ -99,11 +129,15 @@ export function serveValue<Args, Result>(
   style: ServeStyle,
   render: (value: Result, headers: readonly string[], meta: ReadMeta) => Reply | Promise<Reply>,
 ): Promise<Reply> {
-  const parsed = readOptions(request, style);
+  const parsed = attemptOptions(request, style);
   const { backend } = request.context.dependencies;
+  const again = () => serveValue(request, endpoint, args, style, render);
   return orStale(parsed.options, style, (options) => backend.read(endpoint, args, options)).then(
-    (reply: ReadReply<Result>) => render(reply.value, successHeaders(reply.meta, parsed, style), reply.meta),
-    (error: unknown) => failedRead(request.interruption ?? error, style),
+    ({ meta, value }: ReadReply<Result>) =>
+      chain(render(value, successHeaders(meta, parsed, style), meta), (reply) =>
+        withinMemory(request, reply, again),
+      ),
+    (error: unknown) => failedAttempt(request, error, style, again),
   );
 }
 

@@ -13,7 +13,7 @@ import {
   disconnectSignal,
 } from './blocking-query-tracker.ts';
 import { bodyChunks, drain, dropRest, holdBody, readBody } from './body.ts';
-import { findHeader, type Incoming, type Outgoing } from './message.ts';
+import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { EMPTY_QUERY, QueryString } from './query-string.ts';
 import { tooLarge } from './reply.ts';
@@ -42,6 +42,8 @@ export class HttpRequest implements Requester {
   readonly rawQuery: string;
   readonly context: HttpContext;
   admission: Admission | undefined;
+  /** Set while a read can be repeated if its reply does not fit into memory. Undefined until its first attempt. */
+  mayWait: boolean | undefined;
   readonly #incoming: Incoming;
   readonly #response: ClosingResponse;
   #query: QueryString | undefined;
@@ -89,6 +91,16 @@ export class HttpRequest implements Requester {
 
   get isFromGateway(): boolean {
     return 'isGateway' in this.#incoming.socket;
+  }
+
+  get isFromThread(): boolean {
+    return this.#response instanceof WireResponse && this.#response.isForClient;
+  }
+
+  /** Calls the listener when the response has been sent or abandoned. */
+  onClose(listener: () => void): void {
+    if (this.#response.destroyed) listener();
+    else this.#response.once('close', listener);
   }
 
   /** The value of the first header of that name (given in lower case). */

@@ -1,7 +1,9 @@
 /** Writes a reply with one flat header list and one body write. */
 
 import { createHash } from 'node:crypto';
-import { LARGE_BODY_BYTES } from '../../shared/node/http2-bodies.ts';
+import type { Socket } from 'node:net';
+import { fitsOneWrite, MIN_SLICE_BYTES, socketSink, writeSlices } from '../../shared/node/response-bodies.ts';
+import { allowStalls } from '../../shared/node/stalls.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import { ChunkedBody, chunksOf, discardBody, type JsonBody } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
@@ -15,7 +17,6 @@ const INLINE_BELOW_BYTES = 4096;
 /** Passes the cache validity conditions to the worker thread that writes the response. */
 export const VALIDITY_HEADER = 'X-Proconsul-Validity';
 
-const CHUNK_BYTES = 256 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 interface ByteCount {
@@ -111,10 +112,23 @@ export function writeResponse(
   // On a 304, Content-Length would describe the client's cached copy.
   if (status !== 304) headers.push('Content-Length', String(length));
   response.writeHead(status, headers);
-  if (typeof body === 'string' || length < INLINE_BELOW_BYTES) response.end(latin1(body, length), 'latin1');
   // HTTP/2 chooses its own slices.
-  else if (length <= CHUNK_BYTES || response instanceof Http2Response) response.end(body);
-  else writeChunks(response, body);
+  if (length > MIN_SLICE_BYTES && response.socket && !fitsOneWrite(response.socket, length))
+    void writeSlices(
+      sinkOf(response, response.socket),
+      typeof body === 'string' ? Buffer.from(body) : body,
+    ).then(endOf(response));
+  else if (typeof body === 'string' || length < INLINE_BELOW_BYTES)
+    response.end(latin1(body, length), 'latin1');
+  else response.end(body);
+}
+
+function sinkOf(response: Outgoing, socket: Socket) {
+  return socketSink(socket, (slice, written) => response.write(slice, written));
+}
+
+function endOf(response: Outgoing): () => void {
+  return () => void (response.destroyed || response.end());
 }
 
 /** Streams with backpressure. On error, aborts the response, which is the only way to signal truncation. */
@@ -130,8 +144,9 @@ export async function writeAll(
     for await (const chunk of chunks) {
       if (response.destroyed) return;
       count?.countBytes(chunk.length);
-      if (response instanceof Http2Response && chunk.length > LARGE_BODY_BYTES)
-        await response.writeLarge(chunk);
+      if (response instanceof Http2Response && !response.mayStall) await response.writePart(chunk);
+      else if (response.socket && !fitsOneWrite(response.socket, chunk.length))
+        await writeSlices(sinkOf(response, response.socket), chunk);
       else if (!response.write(chunk))
         await new Promise<void>((resolve) => {
           proceed = resolve;
@@ -141,24 +156,6 @@ export async function writeAll(
   } catch {
     response.destroy();
   }
-}
-
-/** Writes a large body in chunks, so that socket writes and TLS encryption do not block the event loop. */
-function writeChunks(response: Outgoing, body: Uint8Array): void {
-  let at = 0;
-  const next = () => {
-    while (!response.destroyed) {
-      const chunk = body.subarray(at, at + CHUNK_BYTES);
-      at += chunk.length;
-      if (at >= body.length) {
-        response.end(chunk);
-        return;
-      }
-      if (!response.write(chunk)) return;
-    }
-  };
-  response.on('drain', next);
-  next();
 }
 
 /**
@@ -185,6 +182,7 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
     void writeAll(response, reply.stream);
     return;
   }
+  allowPauses(response);
   const sink: StreamSink = {
     write: (chunk) => !response.destroyed && response.write(chunk),
     onDrain: (drained) => response.on('drain', drained),
@@ -193,6 +191,12 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
     abort: () => response.destroy(),
   };
   reply.stream(sink);
+}
+
+/** For the streams of logs and metrics, which skip what their reader misses. A person may be paging through one. */
+export function allowPauses(response: Outgoing): void {
+  if (response instanceof Http2Response) response.mayStall = true;
+  else if (response.socket) response.once('close', allowStalls(response.socket));
 }
 
 /** A redirect like Go's, with a short HTML body for GET only. */

@@ -27,6 +27,8 @@ export interface CallOptions {
  */
 export interface Requester {
   readonly signal: AbortSignal;
+  /** Whether it repeats the read after `REPLY_DROPPED`. */
+  readonly mayWait?: boolean | undefined;
 }
 
 export interface ReadOptions extends CallOptions {

@@ -13,6 +13,13 @@ export class ChunkedBody {
   readonly bytes: Uint8Array;
   /** Cancels the rest of the body. Set only if it has a single reader. */
   readonly leave: (() => void) | undefined;
+  /**
+   * An estimate of the memory that the readers keep alive together. Only that of the first chunk is maintained. Unlike the
+   * chunk, it can be held without retaining the body.
+   */
+  readonly retained: { bytes: number };
+  /** The estimated length, all of which a slow reader retains once the body is shared. */
+  expectedBytes = 0;
   readonly #make: () => Promise<Uint8Array | undefined>;
   #readers: number;
   #rest: Promise<ChunkedBody | undefined> | undefined;
@@ -31,11 +38,13 @@ export class ChunkedBody {
     this.#make = make;
     this.#readers = readers;
     this.leave = leave;
+    this.retained = { bytes: bytes.length + (leave === undefined ? CHUNK_LENGTH : RELAYED_BYTES) };
   }
 
   /** Adds readers. Must be called before the first `next`. */
   addReaders(readers: number): ChunkedBody {
     this.#readers += readers;
+    this.retained.bytes = Math.max(this.retained.bytes, this.expectedBytes);
     return this;
   }
 
@@ -108,5 +117,8 @@ async function* renderedChunks(value: unknown, pretty: boolean): AsyncGenerator<
 
 /** The approximate chunk size. */
 export const CHUNK_LENGTH = 128 << 10;
+
+/** What is received of a server's long body ahead of its reader: 512 KiB, in views of larger buffers. */
+export const RELAYED_BYTES = 1 << 20;
 
 const NO_BYTES = new Uint8Array(0);

@@ -4,11 +4,13 @@ import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/formats/go-errors.ts';
 import { type Body, collect } from '../../shared/http/body.ts';
+import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
+import { responseMemory } from '../../shared/http/response-memory.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Hello } from '../../shared/wire/hello.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import { levelOfCall, upgradeRequired } from './call-level.ts';
-import { bodyFrom } from './chunked-body.ts';
+import { bodyFrom, RELAYED_BYTES } from './chunked-body.ts';
 import {
   jsonReply,
   MAX_REQUEST_BYTES,
@@ -26,6 +28,9 @@ import { type MemberView, serverMember } from './server-members.ts';
 const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 /** Larger JSON bodies are streamed. */
 const LONG_TEXT_BYTES = 256 * 1024;
+
+/** A long reply did not fit into `responseMemory`. */
+export const REPLY_DROPPED = new ConsulError('rate-limited', 503, MEMORY_EXHAUSTED, { applied: 'no' });
 const DIAL_TIMEOUT_MS = 3000;
 /** The backoff after a failed dial, plus up to 100% jitter. */
 const PAUSE_MS = 50;
@@ -101,9 +106,19 @@ export class ConnectionPool {
     if (body instanceof Uint8Array) return readReply(request.kind, head, body);
     const isText = request.kind === 'json';
     const limit = isText ? LONG_TEXT_BYTES : MAX_REPLY_BYTES;
-    const whole = await collect(body, limit).catch((error: unknown) => {
-      throw signal?.aborted ? signal.reason : connectionLost(systemText(Object(error).cause ?? error), error);
-    });
+    if (request.mayDrop && !responseMemory.admits(RELAYED_BYTES)) {
+      // It rejects if the stream has failed meanwhile.
+      body.cancel().catch(() => undefined);
+      throw REPLY_DROPPED;
+    }
+    responseMemory.add(RELAYED_BYTES);
+    const whole = await collect(body, limit)
+      .catch((error: unknown) => {
+        throw signal?.aborted
+          ? signal.reason
+          : connectionLost(systemText(Object(error).cause ?? error), error);
+      })
+      .finally(() => responseMemory.add(-RELAYED_BYTES));
     if (whole instanceof Uint8Array) return readReply(request.kind, head, whole);
     if (isText) return jsonReply(head, await bodyFrom(whole, true));
     // It rejects if the stream has failed meanwhile.

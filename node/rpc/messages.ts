@@ -36,6 +36,8 @@ export interface RpcRequest {
   readonly writer?: Writer | undefined;
   /** Selects the caller's queue, and grants nothing. Servers before 0.7.0 ignore it. */
   readonly clientAddress?: string | undefined;
+  /** Lets the sender fail with `REPLY_DROPPED`. It is not sent. */
+  readonly mayDrop?: boolean | undefined;
 }
 
 /** Orders an agent's interruptible writes. */
@@ -73,6 +75,7 @@ export function requestOf<Kind extends CallKind>(
     isForwarded: false,
     traceparent: undefined,
     requestId: options.requestId,
+    mayDrop: options.requester?.mayWait,
   };
 }
 

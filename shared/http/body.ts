@@ -5,9 +5,14 @@ export type Body = Uint8Array | ReadableStream<Uint8Array>;
 /**
  * Buffers a body of up to `limitBytes`. Rejects if the stream fails.
  *
+ * @param mayHold called with the size of each chunk. False stops buffering, like the limit.
  * @returns the bytes, or a stream of the whole body if it exceeds the limit
  */
-export async function collect(body: Body, limitBytes: number): Promise<Body> {
+export async function collect(
+  body: Body,
+  limitBytes: number,
+  mayHold?: (bytes: number) => boolean,
+): Promise<Body> {
   if (body instanceof Uint8Array) return body;
   const reader = body.getReader();
   const chunks: Uint8Array[] = [];
@@ -17,6 +22,7 @@ export async function collect(body: Body, limitBytes: number): Promise<Body> {
     if (done) return concatChunks(chunks, size);
     chunks.push(value);
     size += value.length;
+    if (mayHold?.(value.length) === false) break;
   }
   return new ReadableStream({
     pull: async (sink) => {

@@ -32,7 +32,8 @@ export class RequestMemory {
   /** This thread's heap limit. */
   heapBytes = Number.POSITIVE_INFINITY;
   refusal = MEMORY_EXHAUSTED;
-  onRefusal: (() => void) | undefined;
+  /** @param isRouted whether the request has passed the middleware, which counts its response */
+  onRefusal: ((isRouted?: boolean) => void) | undefined;
   #usage: Float64Array = new Float64Array(1);
   #thread = 0;
   #smallBytes = 0;
@@ -45,6 +46,11 @@ export class RequestMemory {
   /** Whether idle connections should make room. */
   get isShort(): boolean {
     return !this.#fits(0, LEVELS.idle);
+  }
+
+  /** What can be added before anything is closed or refused. Negative while memory is short. */
+  get spareBytes(): number {
+    return this.#roomBytes(LEVELS.idle);
   }
 
   /** @param usage shared memory with one element per thread */

@@ -16,7 +16,6 @@ test.runIf(process.platform === 'linux')("a new connection passes another addres
   const fastPath = createFastPath({
     maxHeaderBytes: 1024,
     idleMs: 60_000,
-    stallMs: 60_000,
     clock: realEnv.clock,
     openExchange: (_, { clientAddress }) => ({ serve: () => served.push(clientAddress), abandon() {} }),
   });

@@ -5,6 +5,7 @@
 
 import type { Http2Session, Http2Stream } from 'node:http2';
 import { realEnv } from '../env.ts';
+import { responseMemory } from '../http/response-memory.ts';
 
 const MAX_UNSENT_FRAMES = 1000;
 /** Node.js has no event for a queue that has drained. */
@@ -13,24 +14,35 @@ const POLL_MS = 10;
 /** At most one entry per open stream. */
 const held = new WeakMap<Http2Session, Set<() => void>>();
 
-/** @returns undefined if the response may be sent now. A promise also resolves if the stream closes. */
-export function untilSendable(stream: Http2Stream): Promise<void> | undefined {
+/**
+ * @param body counts as `bytes` in `responseMemory` while the response is held back
+ * @returns undefined if the response may be sent now. A promise also resolves if the stream closes.
+ */
+export function untilSendable(
+  stream: Http2Stream,
+  body: object = stream,
+  bytes = 0,
+): Promise<void> | undefined {
   const { session } = stream;
   if (session === undefined || (!held.has(session) && roomOf(session) > 0)) return undefined;
   const waiting = held.get(session) ?? startHolding(session);
+  responseMemory.hold(body, bytes);
   return new Promise((resolve) => {
-    waiting.add(resolve);
-    stream.once('close', () => waiting.delete(resolve) && resolve());
+    const release = (): void => {
+      stream.off('close', release);
+      waiting.delete(release);
+      responseMemory.release(body);
+      resolve();
+    };
+    waiting.add(release);
+    stream.on('close', release);
   });
 }
 
 function startHolding(session: Http2Session): Set<() => void> {
   const waiting = new Set<() => void>();
   const release = (): void => {
-    for (const resolve of waiting.values().take(roomOf(session))) {
-      waiting.delete(resolve);
-      resolve();
-    }
+    for (const releaseOne of waiting.values().take(roomOf(session))) releaseOne();
     if (waiting.size > 0) realEnv.clock.setTimer(POLL_MS, release);
     else held.delete(session);
   };

@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { realEnv } from '../env.ts';
+import { type Clock, realEnv, repeat } from '../env.ts';
 import { withDivision } from '../errors.ts';
 import {
   MEMORY_EXHAUSTED,
@@ -11,10 +11,12 @@ import {
   requestBytes,
   requestMemory,
 } from '../http/request-memory.ts';
+import { responseMemory } from '../http/response-memory.ts';
 import type { Logger } from '../log.ts';
 import { descriptorReserve } from './descriptor-reserve.ts';
 import { rejectsMissingHost } from './http1/malformed-requests.ts';
 import { memoryLimit } from './memory-limit.ts';
+import { isStalled, STALL_SWEEP_MS } from './stalls.ts';
 
 const IDLE_PROCESS_BYTES = 40 * 1024 * 1024;
 const IDLE_THREAD_BYTES = 15 * 1024 * 1024;
@@ -41,24 +43,29 @@ export interface ThreadMemory {
   readonly shareBytes: number;
   /** By thread, beginning with the main one. */
   readonly usage: Float64Array;
+  readonly responseUsage: Float64Array;
 }
 
 /** Call once, on the main thread. */
 export function shareRequestMemory(threads: number): ThreadMemory {
-  const usage = new Float64Array(new SharedArrayBuffer((1 + threads) * Float64Array.BYTES_PER_ELEMENT));
+  const byThread = () =>
+    new Float64Array(new SharedArrayBuffer((1 + threads) * Float64Array.BYTES_PER_ELEMENT));
+  const [usage, responseUsage] = [byThread(), byThread()];
   const shareBytes = (requestMemory.totalBytes + IDLE_PROCESS_BYTES) / threads;
   requestMemory.totalBytes = Math.max(
     MIN_TOTAL_BYTES,
     requestMemory.totalBytes - threads * IDLE_THREAD_BYTES,
   );
   requestMemory.shareTotal(usage, 0);
-  return { totalBytes: requestMemory.totalBytes, shareBytes, usage };
+  responseMemory.shareTotal(responseUsage, 0);
+  return { totalBytes: requestMemory.totalBytes, shareBytes, usage, responseUsage };
 }
 
-export function limitThreadMemory({ shareBytes, totalBytes, usage }: ThreadMemory, thread: number): void {
-  requestMemory.totalBytes = totalBytes;
-  requestMemory.shareTotal(usage, thread);
-  limitShares(shareBytes);
+export function limitThreadMemory(memory: ThreadMemory, thread: number): void {
+  requestMemory.totalBytes = memory.totalBytes;
+  requestMemory.shareTotal(memory.usage, thread);
+  responseMemory.shareTotal(memory.responseUsage, thread);
+  limitShares(memory.shareBytes);
 }
 
 function limitShares(bytes: number): void {
@@ -70,11 +77,11 @@ function limitShares(bytes: number): void {
   );
 }
 
-/** Refusals come before the middleware that counts and logs other responses. */
-export function reportMemoryRefusals(log: Logger, count: () => void): void {
+/** Most refusals come before the middleware that counts and logs other responses. */
+export function reportMemoryRefusals(log: Logger, count: (isRouted: boolean) => void): void {
   let warnedMs = Number.NEGATIVE_INFINITY;
-  requestMemory.onRefusal = () => {
-    count();
+  requestMemory.onRefusal = (isRouted = false) => {
+    count(isRouted);
     const nowMs = realEnv.clock.monotonicMs();
     if (nowMs - warnedMs < WARNING_INTERVAL_MS) return;
     warnedMs = nowMs;
@@ -97,10 +104,13 @@ interface Account {
 const accounts = new WeakMap<Duplex, Account>();
 
 /**
- * Starts tracking a connection's memory, including request heads that are still incomplete.
+ * Starts tracking a connection's memory, including request heads that are still incomplete, and ends it if it stalls.
  * Call it after node:http has taken over the socket, so that its parser sees each chunk first.
  */
-export function openAccount(socket: Socket, maxHeaderBytes: number): void {
+export function openAccount(socket: Socket, maxHeaderBytes: number, clock: Clock = realEnv.clock): void {
+  const sweeps = repeat(clock, STALL_SWEEP_MS, () => {
+    if (isStalled(socket, clock.monotonicMs())) socket.destroy();
+  });
   let unparsedBytes = 0;
   const received = (chunk: Buffer): void => {
     if (!accounts.has(socket)) return;
@@ -120,6 +130,7 @@ export function openAccount(socket: Socket, maxHeaderBytes: number): void {
     socket.off('data', received).off('close', close);
     accounts.delete(socket);
     descriptorReserve.unmarkIdle(socket);
+    sweeps.cancel();
     requestMemory.resizeUnparsed(unparsedBytes, 0);
     for (const bytes of account.requests.values()) requestMemory.release(bytes);
     account.requests.clear();

@@ -67,7 +67,6 @@ beforeEach(async () => {
     maxHeaderBytes: 1024 * 1024,
     clock: env.clock,
     idleMs: 120_000,
-    stallMs: 60_000,
     openExchange: (socket, parts) => {
       const exchange = new Http1Exchange(socket, parts, { clock: env.clock });
       fastPathRequests.push(exchange);

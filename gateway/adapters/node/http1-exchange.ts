@@ -6,25 +6,29 @@ import type { Admission } from '../../../shared/callers/admission.ts';
 import type { Clock } from '../../../shared/env.ts';
 import type { FastExchange, Http1Parts } from '../../../shared/node/http1/fast-path.ts';
 import { LAST_CHUNK, ResponseBuffer, writePart } from '../../../shared/node/http1/framing.ts';
+import {
+  fitsOneWrite,
+  MIN_SLICE_BYTES,
+  SMALL_SLICE_BYTES,
+  socketSink,
+  writeSlices,
+} from '../../../shared/node/response-bodies.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
   EMPTY,
   type HeaderList,
-  hasNoBody,
   isBuffered,
   NO_BODY,
   type RequestBody,
+  type StreamedResponse,
   type UpstreamResponse,
 } from '../../http/message.ts';
 import { kindOf, type RequestKind } from '../../http/request-kind.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
-import { copyBody, endsOnHalfClose, MAX_WRITE_BYTES } from './node-exchange.ts';
+import { copyBody, endsOnHalfClose } from './node-exchange.ts';
 
 const output = new ResponseBuffer();
-
-/** Bodies of at least this size are written without copying. Smaller ones share a buffer with the headers. */
-const ZERO_COPY_MIN_BYTES = 16 * 1024;
 
 export class Http1Exchange implements Exchange, FastExchange {
   readonly method: string;
@@ -108,30 +112,25 @@ export class Http1Exchange implements Exchange, FastExchange {
   /** @returns a promise if the body is a stream or needs several writes */
   send(response: UpstreamResponse): Promise<void> | undefined {
     const { destroyed } = this.#socket;
-    if (!isBuffered(response))
-      return destroyed ? response.body.cancel() : this.#stream(response, response.body);
-    if (destroyed) return undefined;
-    const { status, body } = response;
-    if (body.length > MAX_WRITE_BYTES && !hasNoBody(status))
-      return this.#stream(response, streamOf(body), String(body.length));
-    this.#write(response);
-    return undefined;
+    if (!isBuffered(response)) return destroyed ? response.body.cancel() : this.#stream(response);
+    return destroyed ? undefined : this.#write(response);
   }
 
-  #write(response: BufferedResponse): void {
+  /** A small body shares a buffer with the headers. A larger one is not copied. */
+  #write(response: BufferedResponse): Promise<void> | undefined {
     const { status } = response;
+    const socket = this.#socket;
     const declared = this.#begin(response);
     const body = status === 204 || status === 304 ? EMPTY : response.body;
     const length = status === 304 ? declared : String(body.length);
     if (length !== undefined && status !== 204) output.add('Content-Length', length);
-    if (body.length < ZERO_COPY_MIN_BYTES) {
-      output.end(body).writeTo(this.#socket);
-      return;
-    }
-    this.#socket.cork();
-    this.#socket.write(output.end().text(), 'latin1');
-    this.#socket.write(body);
-    this.#socket.uncork();
+    const isOneWrite = body.length <= MIN_SLICE_BYTES || fitsOneWrite(socket, body.length);
+    if (isOneWrite && body.length <= SMALL_SLICE_BYTES) return void output.end(body).writeTo(socket);
+    socket.cork();
+    socket.write(output.end().text(), 'latin1');
+    const sent = isOneWrite ? void socket.write(body) : writeSlices(partSink(socket, false), body);
+    socket.uncork();
+    return sent;
   }
 
   /** @returns the response's own Content-Length */
@@ -148,25 +147,22 @@ export class Http1Exchange implements Exchange, FastExchange {
    * Streams with backpressure, chunked unless the length is known. An upstream failure destroys the
    * connection so that the client detects truncation.
    */
-  async #stream(
-    response: UpstreamResponse,
-    body: ReadableStream<Uint8Array>,
-    knownLength?: string,
-  ): Promise<void> {
+  async #stream(response: StreamedResponse): Promise<void> {
     const socket = this.#socket;
-    const declared = this.#begin(response);
-    const length = knownLength ?? declared;
+    const length = this.#begin(response);
     const isChunked = length === undefined;
     let leftBytes = Number(length ?? 0);
     if (isChunked) output.add('Transfer-Encoding', 'chunked');
     else output.add('Content-Length', length);
     try {
       socket.write(output.end().text(), 'latin1');
-      await copyBody(body, socket, (part) => {
+      const sink = partSink(socket, isChunked);
+      await copyBody(response, socket, (part) => {
         this.streamedBytes += part.length;
         leftBytes -= part.length;
         if (!isChunked && leftBytes < 0) throw new Error('body exceeds Content-Length');
-        return writePart(socket, part, isChunked);
+        if (!fitsOneWrite(socket, part.length)) return writeSlices(sink, part);
+        return void writePart(socket, part, isChunked);
       });
       if (isChunked) socket.write(LAST_CHUNK, 'latin1');
       else if (leftBytes !== 0) socket.destroy();
@@ -176,11 +172,6 @@ export class Http1Exchange implements Exchange, FastExchange {
   }
 }
 
-function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
-  return new ReadableStream({
-    start: (sink) => {
-      sink.enqueue(bytes);
-      sink.close();
-    },
-  });
+function partSink(socket: Socket, isChunked: boolean) {
+  return socketSink(socket, (slice, written) => writePart(socket, slice, isChunked, written));
 }

@@ -9,21 +9,24 @@ import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Admission } from '../../../shared/callers/admission.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
 import { untilSendable } from '../../../shared/node/http2-backpressure.ts';
-import { endWithBody } from '../../../shared/node/http2-bodies.ts';
+import { endWithBody, writeBodyPart } from '../../../shared/node/http2-bodies.ts';
+import { abortResponse } from '../../../shared/node/http2-stalls.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   discard,
   type HeaderList,
   hasNoBody,
   headerOf,
+  isBuffered,
   NO_BODY,
   type RequestBody,
+  type StreamedResponse,
   type UpstreamResponse,
 } from '../../http/message.ts';
 import { kindOf, type RequestKind } from '../../http/request-kind.ts';
 import { targetOfUrl } from '../../http/target.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
-import { copyBody, reusedHeaders, STALL_MS, withLength } from './node-exchange.ts';
+import { copyBody, reusedHeaders, withLength } from './node-exchange.ts';
 
 /** A client's reload cancels all of its blocking queries at once. */
 const cancellations = new BurstPacer(64);
@@ -82,12 +85,13 @@ export class Http2Exchange implements Exchange {
   async serve(fetch: Fetch): Promise<void> {
     try {
       if (!this.#isServable()) return;
-      const response = await fetch(lazyRequest(this, undefined), this);
-      const sendable = untilSendable(this.#stream);
+      const response = partsOf(await fetch(lazyRequest(this, undefined), this));
+      const heldBytes = isBuffered(response) ? response.body.length : (response.bufferedBytes ?? 0);
+      const sendable = untilSendable(this.#stream, response.body, heldBytes);
       if (sendable !== undefined) await sendable;
-      await this.#send(partsOf(response));
+      await this.#send(response);
     } catch (error) {
-      abort.call(this.#stream, error);
+      abortResponse(this.#stream, error);
     } finally {
       this.streamEnd?.cancel();
     }
@@ -111,21 +115,16 @@ export class Http2Exchange implements Exchange {
     const fields = sendableHeaders(isWhole && !endStream ? withLength(headers, body.length) : headers);
     stream.respond(headerObject(status, fields), { endStream });
     if (endStream) return void discard(response);
-    stream.on('timeout', abort);
-    if (!isWhole) return this.#pump(body);
-    endWithBody(stream, body);
-    stream.setTimeout(STALL_MS);
+    if (!isBuffered(response)) return this.#pump(response);
+    endWithBody(stream, response.body);
     return undefined;
   }
 
-  async #pump(body: ReadableStream<Uint8Array>): Promise<void> {
+  async #pump(response: StreamedResponse): Promise<void> {
     const stream = this.#stream;
-    stream.on('drain', () => stream.setTimeout(0));
-    await copyBody(body, stream, (part) => {
+    await copyBody(response, stream, (part) => {
       this.streamedBytes += part.length;
-      const isReady = stream.write(part);
-      if (!isReady) stream.setTimeout(STALL_MS);
-      return isReady;
+      return writeBodyPart(stream, part);
     });
     stream.end();
   }
@@ -133,11 +132,6 @@ export class Http2Exchange implements Exchange {
 
 /** The `close` event follows every error. */
 const ignore = (): void => undefined;
-
-/** `close` would first end the body, and a client could mistake the truncation for a normal end. */
-function abort(this: ServerHttp2Stream, cause?: unknown): void {
-  this.destroy(new Error('the response was aborted', { cause }));
-}
 
 async function* chunksOf(stream: ServerHttp2Stream): AsyncGenerator<Uint8Array> {
   yield* stream.iterator({ destroyOnReturn: false });

@@ -23,7 +23,7 @@ import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 import { endCancelledStream, Http2Exchange } from './http2-exchange.ts';
 import { destroyAfterEnd, enforceTimeouts } from './http2-timeouts.ts';
-import { createRequestListener, type RequestListener, STALL_MS } from './node-exchange.ts';
+import { createRequestListener, type RequestListener } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 export interface ListenerOptions {
@@ -103,7 +103,6 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const fastPath = createFastPath({
     ...options,
     idleMs: KEEP_ALIVE_MS,
-    stallMs: STALL_MS,
     openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
   });

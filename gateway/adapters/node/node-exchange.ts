@@ -1,6 +1,6 @@
 /**
  * Passes requests of node:http to the app through @hono/node-server. Proxied responses are written here,
- * to keep the case of header names, disconnect stalled clients and abort a stream that an agent cut short.
+ * to keep the case of header names, send large bodies in slices and abort a stream that an agent cut short.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -8,9 +8,18 @@ import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Cancellation } from '../../../shared/async/cancellation.ts';
+import { responseMemory } from '../../../shared/http/response-memory.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
+import { fitsOneWrite, socketSink, writeSlices } from '../../../shared/node/response-bodies.ts';
+import { WINDOW_BYTES } from '../../../shared/wire/frames.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
-import { type HeaderList, NO_BODY, type UpstreamResponse } from '../../http/message.ts';
+import {
+  type HeaderList,
+  isBuffered,
+  NO_BODY,
+  type StreamedResponse,
+  type UpstreamResponse,
+} from '../../http/message.ts';
 import { isWatch, kindOf } from '../../http/request-kind.ts';
 import { targetOfUrl } from '../../http/target.ts';
 import { isLazy, lazyResponse, partsOf } from './lazy-messages.ts';
@@ -105,20 +114,28 @@ function send(
   response: UpstreamResponse,
   exchange?: Exchange,
 ): Promise<void> | undefined {
-  if (outgoing.destroyed) return response.body instanceof Uint8Array ? undefined : response.body.cancel();
-  if (response.body instanceof Uint8Array) {
+  if (outgoing.destroyed) return isBuffered(response) ? undefined : response.body.cancel();
+  if (isBuffered(response)) {
     const hasLength = outgoing.req.method !== 'HEAD' && response.status !== 204 && response.status !== 304;
     outgoing.writeHead(
       response.status,
       hasLength ? withLength(response.headers, response.body.length) : [...response.headers],
     );
-    outgoing.end(response.body);
-    if (outgoing.writableLength > 0) guardAgainstStall(outgoing);
+    if (!hasLength || fitsOneWrite(outgoing.req.socket, response.body.length)) outgoing.end(response.body);
+    else void writeSlices(sinkOf(outgoing), response.body).then(endOf(outgoing));
     return undefined;
   }
   outgoing.writeHead(response.status, [...response.headers]);
   outgoing.flushHeaders();
-  return pump(response.body, outgoing, exchange);
+  return pump(response, outgoing, exchange);
+}
+
+function sinkOf(outgoing: ServerResponse) {
+  return socketSink(outgoing.req.socket, (slice, written) => outgoing.write(slice, written));
+}
+
+function endOf(outgoing: ServerResponse): () => void {
+  return () => void (outgoing.destroyed || outgoing.end());
 }
 
 export function withLength(headers: readonly string[], length: number): string[] {
@@ -129,78 +146,70 @@ export function withLength(headers: readonly string[], length: number): string[]
   return list;
 }
 
-/** A response or a socket. */
+/** A response, a socket or an HTTP/2 stream. */
 interface Sink {
-  on(event: 'close' | 'drain', listener: () => void): unknown;
-  off(event: 'close' | 'drain', listener: () => void): unknown;
+  on(event: 'close', listener: () => void): unknown;
+  off(event: 'close', listener: () => void): unknown;
 }
 
-/** A socket reports progress only when a whole write has finished, so a longer write would look like a stall. */
-export const MAX_WRITE_BYTES = 256 * 1024;
-
 /**
- * Copies a body with backpressure until it ends or the client disconnects.
+ * Copies a body with backpressure until it ends or the client disconnects. What waits ahead of the client counts against
+ * `responseMemory` meanwhile.
  *
- * @param write returns false to wait for `drain`
+ * @param write returns a promise if the next part must wait. It must resolve when the sink closes.
  * @throws the upstream stream's error
  */
 export async function copyBody(
-  body: ReadableStream<Uint8Array>,
+  { body, bufferedBytes = 0 }: StreamedResponse,
   sink: Sink,
-  write: (part: Uint8Array) => boolean,
+  write: (part: Uint8Array) => Promise<void> | undefined,
 ): Promise<void> {
   const reader = body.getReader();
-  let isGone = false;
-  let resume = (): void => undefined;
-  const onDrain = () => resume();
+  let isOver = false;
   const onClose = () => {
-    isGone = true;
-    resume();
+    isOver = true;
     // The stream is being discarded, so its errors are irrelevant.
     reader.cancel().catch(() => undefined);
   };
+  let aheadBytes = bufferedBytes;
+  // No frame may keep the part while it is written, because the writer can exchange it for an equal one.
+  const copyPart = () =>
+    reader.read().then(({ done, value }) => {
+      isOver ||= done;
+      if (isOver || !value?.length) return undefined;
+      // The agent keeps one window filled.
+      const freedBytes = Math.max(0, Math.min(value.length, aheadBytes - WINDOW_BYTES));
+      aheadBytes -= freedBytes;
+      if (freedBytes > 0) responseMemory.add(-freedBytes);
+      return write(value);
+    });
+  responseMemory.add(aheadBytes);
   sink.on('close', onClose);
-  sink.on('drain', onDrain);
   try {
-    for (let part = await reader.read(); !part.done && !isGone; part = await reader.read())
-      for (let at = 0; at < part.value.length && !isGone; at += MAX_WRITE_BYTES)
-        if (!write(part.value.subarray(at, at + MAX_WRITE_BYTES)) && !isGone)
-          await new Promise<void>((resolve) => {
-            resume = resolve;
-          });
+    while (!isOver) await copyPart();
   } finally {
+    responseMemory.add(-aheadBytes);
     sink.off('close', onClose);
-    sink.off('drain', onDrain);
   }
 }
 
 /** An upstream failure destroys the response so that the client detects truncation. */
 async function pump(
-  body: ReadableStream<Uint8Array>,
+  response: StreamedResponse,
   outgoing: ServerResponse,
   exchange?: Exchange,
 ): Promise<void> {
-  outgoing.on('drain', () => outgoing.setTimeout(0));
+  const sink = sinkOf(outgoing);
   try {
-    await copyBody(body, outgoing, (part) => {
+    await copyBody(response, outgoing, (part) => {
       if (exchange !== undefined) exchange.streamedBytes = (exchange.streamedBytes ?? 0) + part.length;
-      const isReady = outgoing.write(part);
-      if (!isReady) guardAgainstStall(outgoing);
-      return isReady;
+      if (!fitsOneWrite(outgoing.req.socket, part.length)) return writeSlices(sink, part);
+      return void outgoing.write(part);
     });
     if (!outgoing.destroyed) outgoing.end();
   } catch {
     outgoing.destroy();
   }
-}
-
-/** A client that reads nothing for this long is disconnected to free its buffers. */
-export const STALL_MS = 60_000;
-
-/** Arms the stall timeout while output is buffered. Any progress resets it. */
-function guardAgainstStall(outgoing: ServerResponse): void {
-  if (outgoing.listenerCount('timeout') === 0) outgoing.on('timeout', () => outgoing.destroy());
-  outgoing.setTimeout(STALL_MS);
 }
 
 function hasBody(incoming: IncomingMessage): boolean {

@@ -106,8 +106,8 @@ export async function startGateway({
   });
   onLostLines((lines) => services.counters.lostLines.add('dropped', lines));
   onUnhandledRejections((count) => services.counters.rejections.add('logged', count));
-  reportMemoryRefusals(logger, () => {
-    services.counters.requests.add('5xx');
+  reportMemoryRefusals(logger, (isRouted) => {
+    if (!isRouted) services.counters.requests.add('5xx');
     services.counters.memory.add('refused');
   });
   watchDescriptors(logger, (event) => services.counters.descriptors.add(event));

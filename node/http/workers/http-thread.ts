@@ -9,11 +9,12 @@ import { MessageChannel, type MessagePort, parentPort, workerData } from 'node:w
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { type Body, concatChunks } from '../../../shared/http/body.ts';
 import { requestMemory } from '../../../shared/http/request-memory.ts';
+import { responseMemory } from '../../../shared/http/response-memory.ts';
 import { descriptorReserve } from '../../../shared/node/descriptor-reserve.ts';
 import { limitThreadMemory } from '../../../shared/node/request-admission.ts';
 import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
-import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
+import { MAX_BODY_BYTES, WINDOW_BYTES } from '../../../shared/wire/frames.ts';
 import { headText, parseHeaders } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
 import { CacheValidityView } from '../../cache/cache-validity.ts';
@@ -21,7 +22,7 @@ import { announceListening } from '../../threads.ts';
 import { dropRest, isAborted } from '../body.ts';
 import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';
-import { beginResponse, VALIDITY_HEADER, writeAll, writeResponse } from '../respond.ts';
+import { allowPauses, beginResponse, VALIDITY_HEADER, writeAll, writeResponse } from '../respond.ts';
 import { type FromHttpWorker, type HttpWorkerData, NEVER_MS, type ToHttpWorker } from './messages.ts';
 import { PortStream } from './port-stream.ts';
 import { type CachedResponse, ResponseCache } from './response-cache.ts';
@@ -32,6 +33,7 @@ const REPORT_INTERVAL_MS = 1000;
 /** Other threads and RPC use up descriptors too, while this thread accepts nothing. */
 const TRIM_INTERVAL_MS = 250;
 const NO_BYTES = new Uint8Array(0);
+const PAUSABLE = /^\/v1\/agent\/(?:monitor|metrics\/stream)/;
 const BROKEN = '400 Bad Request';
 const BUSY = 'Too many requests at once, try again later.';
 
@@ -73,6 +75,7 @@ function dispatch(incoming: Incoming, response: Outgoing): void {
     if (responseCache.serve(key, writeCached, task.countsLookups ? socket.remoteAddress : undefined)) return;
     keep = responseCache.prepareStore(key, url);
   }
+  if (PAUSABLE.test(url)) allowPauses(response);
   const head = headText([`${socket.remoteAddress} ${socket.remotePort}`, ...request]);
   const source = 'body' in incoming ? incoming.body : incoming;
   if (source instanceof Uint8Array) return void forwardToMain(head, source, response, method, { keep });
@@ -125,8 +128,10 @@ function forwardToMain(
   { arriving, keep }: ForwardOptions = {},
 ): Stream {
   if (!main.isUsable || main.isFull) main = connectToMain();
+  let isStreamed = false;
   const listener: StreamListener = {
     answered(status, text, body) {
+      isStreamed = !(body instanceof Uint8Array);
       const responseBody = body instanceof Uint8Array ? shared(body) : body;
       const headers = parseHeaders(text);
       const at = headers.lastIndexOf(VALIDITY_HEADER);
@@ -140,7 +145,7 @@ function forwardToMain(
       else void dropRest(arriving).then(write);
     },
     closed(error) {
-      if (error === undefined) return;
+      if (error === undefined) return isStreamed ? countLastWindow(response) : undefined;
       if (error.kind !== 'not-sent' || response.headersSent || response.destroyed) response.destroy();
       else writeResponse(response, 503, ['Connection', 'close'], BUSY, BUSY.length);
     },
@@ -148,6 +153,13 @@ function forwardToMain(
   const stream = main.request(head, body ?? NO_BYTES, listener, body !== undefined);
   response.on('close', () => stream.cancel());
   return stream;
+}
+
+/** The main thread counts a streamed body only until it has passed on the last byte. */
+function countLastWindow(response: Outgoing): void {
+  if (response.destroyed) return;
+  responseMemory.add(WINDOW_BYTES);
+  response.once('close', () => responseMemory.add(-WINDOW_BYTES));
 }
 
 function writeOut(response: Outgoing, method: string, status: number, headers: string[], body: Body): void {

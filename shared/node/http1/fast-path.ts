@@ -10,6 +10,7 @@ import { requestBytes, requestMemory } from '../../http/request-memory.ts';
 import { countLargeBuffer, SHORT_IDLE_MS, SMALL_READ_BYTES } from '../connection-memory.ts';
 import { ConnectionQueue } from '../connection-queue.ts';
 import { descriptorReserve } from '../descriptor-reserve.ts';
+import { isStalled, STALL_SWEEP_MS } from '../stalls.ts';
 import { REQUEST_TIMEOUT } from './malformed-requests.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
@@ -43,8 +44,6 @@ export interface FastPathOptions {
   readonly requestTimeoutMs: number | undefined;
   /** How long a connection may be idle between requests. */
   readonly idleMs: number;
-  /** A client that reads nothing for this long is disconnected to free its buffers. */
-  readonly stallMs: number;
   readonly clock: Clock;
   readonly openExchange: (socket: Socket, parts: Http1Parts) => FastExchange;
   /** Takes over a paused socket. `head` is a view of its unread bytes, for protocol detection. */
@@ -61,7 +60,6 @@ export interface FastPath {
 
 /** Time allowed to receive a request, or to start the first one. Matches node:http's header timeout. */
 const RECEIVE_TIMEOUT_MS = 60_000;
-const SWEEP_MS = 5000;
 /** The socket is paused when pipelined requests exceed this size. */
 const MAX_PIPELINED_BYTES = 64 * 1024;
 /** Larger headers are parsed for each request, so that an idle connection holds little memory. */
@@ -78,7 +76,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
     isClosing: false,
     receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs ?? RECEIVE_TIMEOUT_MS),
   };
-  const sweepMs = Math.min(SWEEP_MS, shared.receiveTimeoutMs);
+  const sweepMs = Math.min(STALL_SWEEP_MS, shared.receiveTimeoutMs);
   let sweeping: Timer | undefined;
   // After an event loop stall, timers fire before pending data is read. Defer the check until sockets were
   // polled.
@@ -138,9 +136,6 @@ class Http1Connection {
   #hasLargeBuffer = false;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
-  /** Response bytes flushed so far, and the time of the last progress. */
-  #flushedBytes = 0;
-  #flushedAtMs = 0;
   /** Reserved in `requestMemory` for `#exchange` and for `#unread`. */
   #admittedBytes = 0;
   #unparsedBytes = 0;
@@ -204,7 +199,7 @@ class Http1Connection {
   }
 
   sweep(nowMs: number): void {
-    if (this.#isStalled(nowMs)) {
+    if (isStalled(this.#socket, nowMs)) {
       this.#socket.destroy();
       return;
     }
@@ -237,17 +232,6 @@ class Http1Connection {
   #stop(): void {
     this.#unread = undefined;
     this.#socket.off('data', onData).destroySoon();
-  }
-
-  #isStalled(nowMs: number): boolean {
-    const { bytesWritten, writableLength } = this.#socket;
-    const flushedBytes = bytesWritten - writableLength;
-    if (writableLength === 0 || flushedBytes !== this.#flushedBytes) {
-      this.#flushedBytes = flushedBytes;
-      this.#flushedAtMs = nowMs;
-      return false;
-    }
-    return nowMs - this.#flushedAtMs >= this.#shared.stallMs;
   }
 
   #next(bytes: Buffer): void {

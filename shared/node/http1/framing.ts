@@ -143,12 +143,17 @@ function dateOf(second: number): string {
 }
 
 /** @returns false if the caller should wait for 'drain' */
-export function writePart(socket: Socket, part: Uint8Array, isChunked: boolean): boolean {
-  if (!isChunked) return socket.write(part);
+export function writePart(
+  socket: Socket,
+  part: Uint8Array,
+  isChunked: boolean,
+  written?: (error?: Error | null) => void,
+): boolean {
+  if (!isChunked) return socket.write(part, written);
   socket.cork();
   socket.write(`${part.length.toString(16)}\r\n`, 'latin1');
   socket.write(part);
-  const isReady = socket.write('\r\n', 'latin1');
+  const isReady = socket.write('\r\n', 'latin1', written);
   socket.uncork();
   return isReady;
 }

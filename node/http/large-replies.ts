@@ -1,0 +1,77 @@
+/** Keeps the large replies to reads within `responseMemory`. */
+
+import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
+import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
+import { holdBody, releaseBody, sharedBody } from '../../shared/node/response-bodies.ts';
+import { MAX_BODY_BYTES, WINDOW_BYTES } from '../../shared/wire/frames.ts';
+import { ChunkedBody, discardBody, RELAYED_BYTES } from '../rpc/chunked-body.ts';
+import { acceptsGzip } from './compression.ts';
+import { type Reply, textReply } from './reply.ts';
+import type { HttpRequest } from './request.ts';
+
+/** The state and buffers of zlib while a body is compressed in chunks. */
+const GZIP_BYTES = 512 * 1024;
+/** The time that node:http allows for receiving a request. */
+const TIMEOUT_MS = 300_000;
+/** A gateway would take a longer silence for a failure of this agent. */
+const GATEWAY_TIMEOUT_MS = 5000;
+const REFUSAL = textReply(503, MEMORY_EXHAUSTED, ['Retry-After', '1']);
+
+/**
+ * Counts a large reply until its response has closed. If it does not fit, it is dropped.
+ *
+ * @param readAgain serves the request without blocking
+ */
+export function withinMemory(
+  request: HttpRequest,
+  reply: Reply,
+  readAgain: () => Promise<Reply>,
+): Reply | Promise<Reply> {
+  const { body: given } = reply;
+  if (typeof given === 'string' || (given instanceof Uint8Array && given.length <= LARGE_RESPONSE_BYTES))
+    return reply;
+  const isChunked = given instanceof ChunkedBody;
+  const body = isChunked ? given : sharedBody(given);
+  const owner = body instanceof ChunkedBody ? body.retained : body;
+  const gzipBytes = isChunked && acceptsGzip(request.header('accept-encoding')) ? GZIP_BYTES : 0;
+  const ownBytes = owner instanceof Uint8Array ? owner.length : owner.bytes + gzipBytes;
+  // A worker thread receives a window of a longer body for each reader.
+  const windowBytes = request.isFromThread && (isChunked || ownBytes > MAX_BODY_BYTES) ? WINDOW_BYTES : 0;
+  const bytes = windowBytes + (responseMemory.isHeld(owner) ? 0 : ownBytes);
+  // A gateway's connection has its own bound, and the gateway lets its clients take turns.
+  if (bytes > 0 && request.mayWait && !request.isFromGateway && !responseMemory.admits(bytes)) {
+    discardBody(body);
+    return inTurn(request, readAgain, bytes);
+  }
+  responseMemory.add(windowBytes);
+  if (body instanceof Uint8Array) holdBody(body);
+  else responseMemory.hold(owner, ownBytes);
+  request.onClose(releaser(owner, windowBytes));
+  return body === given ? reply : { ...reply, body };
+}
+
+/** Repeats a read once there is room for its reply. Replies with 503 if that takes too long. */
+export function inTurn(
+  request: HttpRequest,
+  readAgain: () => Promise<Reply>,
+  bytes = RELAYED_BYTES,
+): Promise<Reply> {
+  const { dependencies, waits } = request.context;
+  const turn = {
+    bytes,
+    timeoutMs: request.isFromGateway ? GATEWAY_TIMEOUT_MS : TIMEOUT_MS,
+    clock: dependencies.env.clock,
+    isCancelled: () => request.signal.aborted || waits.isClosing,
+  };
+  request.mayWait = false;
+  return responseMemory.inTurn(turn, readAgain, REFUSAL);
+}
+
+/** A separate function, so that the listener does not retain the chunks that have been sent. */
+function releaser(owner: object, windowBytes: number): () => void {
+  return () => {
+    responseMemory.add(-windowBytes);
+    if (owner instanceof Uint8Array) releaseBody(owner);
+    else responseMemory.release(owner);
+  };
+}

@@ -1,0 +1,77 @@
+/** Tells a client that has stopped reading from one that reads slowly. */
+
+import { readFile } from 'node:fs/promises';
+import type { Socket } from 'node:net';
+
+/** A client that reads nothing for this long loses its response. */
+export const STALL_MS = 60_000;
+export const STALL_SWEEP_MS = 5000;
+
+/** The local port, the remote port and a send queue that is not empty (proc_net_tcp(5)). */
+const QUEUE_LINE = /:([\dA-F]{4}) [\dA-F]+:([\dA-F]{4}) [\dA-F]{2} (?!0{8})([\dA-F]{8}):/g;
+
+type Ports = Pick<Socket, 'localPort' | 'remotePort'>;
+
+/**
+ * Observes a connection's send queue in the kernel. Linux completes a write only after a third of that queue has drained,
+ * which can be over a megabyte, so a slow reader's progress shows only there. Elsewhere it never changes.
+ */
+export class SendQueue {
+  static #all: ReadonlyMap<string, number> = new Map();
+  static #readMs = Number.NEGATIVE_INFINITY;
+  #bytes: number | undefined;
+
+  /** Whether it differs from the previous call. The sizes are read in the background, and so lag by a sweep. */
+  hasChanged({ localPort, remotePort }: Ports, nowMs: number): boolean {
+    if (process.platform === 'linux' && Math.abs(nowMs - SendQueue.#readMs) >= STALL_SWEEP_MS / 2) {
+      SendQueue.#readMs = nowMs;
+      void readSendQueues().then((all) => {
+        SendQueue.#all = all;
+      });
+    }
+    const before = this.#bytes;
+    this.#bytes = SendQueue.#all.get(`${localPort} ${remotePort}`);
+    return before !== undefined && this.#bytes !== undefined && this.#bytes !== before;
+  }
+}
+
+interface Progress {
+  readonly flushedBytes: number;
+  readonly queue: SendQueue;
+  atMs: number;
+}
+
+const progresses = new WeakMap<Socket, Progress>();
+const exempt = new WeakSet<object>();
+
+/** Call every `STALL_SWEEP_MS`. A connection with nothing to send is never stalled. */
+export function isStalled(socket: Socket, nowMs: number): boolean {
+  if (socket.writableLength === 0 || exempt.has(socket)) return false;
+  const flushedBytes = socket.bytesWritten - socket.writableLength;
+  const progress = progresses.get(socket);
+  if (progress?.flushedBytes !== flushedBytes) {
+    progresses.set(socket, { flushedBytes, queue: new SendQueue(), atMs: nowMs });
+    return false;
+  }
+  if (progress.queue.hasChanged(socket, nowMs)) progress.atMs = nowMs;
+  return nowMs - progress.atMs >= STALL_MS;
+}
+
+/** For a response that holds little memory however long its reader pauses. @returns a function that undoes it */
+export function allowStalls(socket: object): () => void {
+  exempt.add(socket);
+  return () => void exempt.delete(socket);
+}
+
+async function readSendQueues(): Promise<Map<string, number>> {
+  const queues = new Map<string, number>();
+  for (const file of ['tcp', 'tcp6']) {
+    // Without the file, completed writes still show progress.
+    const text = await readFile(`/proc/net/${file}`, 'latin1').catch(() => '');
+    for (const [, local = '', remote = '', bytes = ''] of text.matchAll(QUEUE_LINE)) {
+      const key = `${Number.parseInt(local, 16)} ${Number.parseInt(remote, 16)}`;
+      queues.set(key, (queues.get(key) ?? 0) + Number.parseInt(bytes, 16));
+    }
+  }
+  return queues;
+}
