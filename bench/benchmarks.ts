@@ -51,6 +51,13 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: 'Large values over HTTP/2 on a link with a long round trip',
   },
   {
+    name: 'responses',
+    file: 'throughput/response-cost.ts',
+    minutes: 2,
+    summary: 'CPU time per response by size and protocol, beside any commit',
+    needs: 'Linux and two cores',
+  },
+  {
     name: 'targets',
     file: 'monitoring/targets.ts',
     minutes: 12,
