@@ -3,18 +3,20 @@
 import { UNWATCHED } from '../../shared/model/api/operation.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, headerOf } from '../http/message.ts';
+import { isScopeHeader, isUnknownConsulHeader, scopeHeadersKey } from '../http/scope.ts';
 import { hashed } from '../http/secrets.ts';
 import { queryValue, splitTarget, withoutQuery } from '../http/target.ts';
 import type { PoolRequest } from '../upstream/request.ts';
 
 /**
- * Headers that affect an agent's response. The client address affects only responses that are never shared.
+ * Besides those of the scope, the headers that affect an agent's response. The client address affects only responses that are never shared.
  */
 const VARY_HEADERS: ReadonlySet<string> = new Set([
   'accept',
   'accept-encoding',
   'authorization',
   'cache-control',
+  // Even an empty one, as in the keys of earlier releases.
   'x-consul-namespace',
   'x-consul-token',
 ]);
@@ -27,18 +29,30 @@ export function coalescingKey(target: string, headers: HeaderList): string {
   return target + varyingPart(headers);
 }
 
-/** The part of `coalescingKey` that the headers contribute. */
+/** The part of `coalescingKey` that the headers contribute. Stored responses are named by it, so its format is fixed. */
 export function varyingPart(headers: HeaderList): string {
   let part = varyingParts.get(headers);
   if (part === undefined) {
     part = '';
     for (let i = 0; i < headers.length; i += 2) {
       const name = (headers[i] as string).toLowerCase();
-      if (VARY_HEADERS.has(name)) part += `\n${name}:${headers[i + 1]}`;
+      if (varies(name, headers[i + 1] as string)) part += `\n${name}:${headers[i + 1]}`;
     }
     varyingParts.set(headers, part);
   }
   return part;
+}
+
+/** @param key from `coalescingKey` */
+export function hasUnknownHeader(key: string): boolean {
+  return key
+    .split('\n')
+    .slice(1)
+    .some((line) => isUnknownConsulHeader(line.slice(0, line.indexOf(':'))));
+}
+
+function varies(lowerName: string, value: string): boolean {
+  return VARY_HEADERS.has(lowerName) || isScopeHeader(lowerName, value);
 }
 
 export interface ViewQuery {
@@ -97,12 +111,13 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
   const pairs = query.split('&').filter((pair) => pair !== '' && !isNamed(pair, 'max_stale'));
   if (!isCached && queryValue(query, 'stale') === undefined) pairs.push('stale');
   const sent = sentHeaders(headers);
-  const formats = ['accept', 'accept-encoding', 'x-consul-namespace'].map((name) => headerOf(sent, name));
+  const formats = ['accept', 'accept-encoding'].map((name) => headerOf(sent, name));
   const rawPath = target.split('?', 1)[0] ?? '';
   const key = [
     rawPath,
     ...pairs.filter((pair) => !isNamed(pair, 'token')),
     ...formats,
+    scopeHeadersKey(sent),
     credentialHash(pairs, sent),
   ].join('\n');
   if (key.length > MAX_KEY) return undefined;
@@ -137,7 +152,7 @@ function sentHeaders(headers: HeaderList): string[] {
     const value = headers[i + 1] as string;
     if (name === 'accept-encoding') {
       if (value.toLowerCase().includes('gzip')) sent.push('Accept-Encoding', 'gzip');
-    } else if (name !== 'cache-control' && VARY_HEADERS.has(name)) sent.push(headers[i] as string, value);
+    } else if (name !== 'cache-control' && varies(name, value)) sent.push(headers[i] as string, value);
   }
   return sent;
 }

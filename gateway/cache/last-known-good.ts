@@ -13,6 +13,7 @@ import {
   withoutHeaders,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
+import { hasUnknownHeader } from './cache-key.ts';
 import type { SharedState } from './store.ts';
 import { lastContactMs } from './views.ts';
 
@@ -65,8 +66,8 @@ interface StoredHead {
 
 export const REWRITE_MS = 1000;
 const MAX_KEYS = 10_000;
-/** Beyond this many per TTL, an empty list is stored only when it is read again. */
-const MAX_NEW_EMPTY = 1000;
+/** Beyond this many per TTL, a response that may never be read again is stored only at its second read. */
+const MAX_NEW_DOUBTFUL = 1000;
 const MAX_BODY_BYTES = 1024 * 1024;
 const LINE_FEED = 0x0a;
 /** A response that is dated further in the future has an unknown age. */
@@ -83,7 +84,7 @@ const NOT_STORED: ReadonlySet<string> = new Set([
 export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOptions): LastKnownGood {
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
-  const admitsEmpty = emptyListAdmission(ttlMs);
+  const admitsDoubtful = doubtfulAdmission(ttlMs);
   /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
   const newestMs = new LruCache<string, number>(MAX_KEYS);
   /** The highest index at which each entry was not found. Another process may have stored it before that. */
@@ -123,7 +124,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       if (response.status !== 200 || !isBuffered(response) || response.body.length > MAX_BODY_BYTES) return;
       const nowMs = clock.monotonicMs();
       if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
-      if (isEmptyList(response.body) && !writtenMs.has(key) && !admitsEmpty(key, nowMs)) return;
+      if (!writtenMs.has(key) && isDoubtful(key, response.body) && !admitsDoubtful(key, nowMs)) return;
       const name = claim(key, ageMs);
       if (name === undefined) return;
       writtenMs.set(key, nowMs);
@@ -172,8 +173,13 @@ function indexOf({ headers }: Pick<StoredHead, 'headers'>): number {
   return Number(headerOf(headers, 'x-consul-index'));
 }
 
-/** Keeps a flood of lookups of missing names from evicting the responses that matter in an outage. */
-function emptyListAdmission(periodMs: number): (key: string, nowMs: number) => boolean {
+/** The name may be missing, or an unknown header may be different in each request. */
+function isDoubtful(key: string, body: Uint8Array): boolean {
+  return isEmptyList(body) || hasUnknownHeader(key);
+}
+
+/** Keeps a flood of such reads from evicting the responses that matter in an outage. */
+function doubtfulAdmission(periodMs: number): (key: string, nowMs: number) => boolean {
   const skipped = new LruCache<string, true>(MAX_KEYS);
   let periodEndMs = Number.NEGATIVE_INFINITY;
   let count = 0;
@@ -183,7 +189,7 @@ function emptyListAdmission(periodMs: number): (key: string, nowMs: number) => b
       count = 0;
       skipped.clear();
     }
-    if (++count <= MAX_NEW_EMPTY || skipped.has(key)) return true;
+    if (++count <= MAX_NEW_DOUBTFUL || skipped.has(key)) return true;
     skipped.set(key, true);
     return false;
   };

@@ -98,13 +98,6 @@ export function onlyHeaders(headers: HeaderList, lowerNames: ReadonlySet<string>
   return headers.filter((_, i) => lowerNames.has((headers[i - (i % 2)] as string).toLowerCase()));
 }
 
-/** Headers that identify the caller and its namespace. */
-export const CREDENTIALS: ReadonlySet<string> = new Set([
-  'x-consul-token',
-  'authorization',
-  'x-consul-namespace',
-]);
-
 /** The header for a token; none for ''. */
 export function credentials(token: string): HeaderList {
   return token === '' ? [] : ['X-Consul-Token', token];

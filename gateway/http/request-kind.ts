@@ -8,6 +8,7 @@ import type { Idempotency, Operation } from '../../shared/model/api/operation.ts
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { findOperation, operationFinder } from './find-operation.ts';
 import { GATEWAY_OPERATIONS } from './operations.ts';
+import { partOf } from './scope.ts';
 import { queryValue, splitTarget } from './target.ts';
 
 export interface RequestKind {
@@ -156,7 +157,7 @@ function subjectOf(operation: Operation, path: string, query: string): Subject |
   const kind = operation.looksUp;
   const name = kind && nameIn(operation, path);
   if (kind === undefined || !name) return undefined;
-  return { kind, name, datacenter: queryValue(query, 'datacenter') || queryValue(query, 'dc') || '' };
+  return { kind, name, datacenter: partOf('datacenter', query) };
 }
 
 const UNSHARED = {

@@ -25,7 +25,8 @@ import {
   type UpstreamResponse,
 } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
-import { queryValue, splitTarget } from '../http/target.ts';
+import { partOf } from '../http/scope.ts';
+import { splitTarget } from '../http/target.ts';
 import type { Upstream } from './attempt.ts';
 import type { Dispatch, Layer, PoolRequest } from './request.ts';
 import { unwrappedError } from './retry-rules.ts';
@@ -175,7 +176,7 @@ function oldestOpen({ open, next }: Session, nowMs: number): number {
 function datacenterOf({ kind, target }: PoolRequest): string {
   if (kind.isAgentCall || !target.includes('?')) return '';
   const { query } = splitTarget(target);
-  return queryValue(query, 'datacenter') || queryValue(query, 'dc') || '';
+  return partOf('datacenter', query);
 }
 
 /** The client's error message for each refusal of a retry. */

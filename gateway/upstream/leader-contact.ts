@@ -8,6 +8,7 @@ import { type Clock, repeat, type Timer } from '../../shared/env.ts';
 import { knownLeaderOf } from '../../shared/http/known-leader.ts';
 import type { Logger } from '../../shared/log.ts';
 import { discard, headerOf, jsonOf, type UpstreamResponse } from '../http/message.ts';
+import { partOf } from '../http/scope.ts';
 import { queryValue, splitTarget } from '../http/target.ts';
 import type { Attempt, Upstream } from './attempt.ts';
 import {
@@ -103,7 +104,7 @@ export function rereadAtLeader({ pool, poller, isLongRunning, clock }: Upstream)
       if (response === undefined || knowsLeader(response) !== true) return discard(response);
       // Another datacenter's server says nothing about the agent, and its cache may predate its recovery.
       const { query } = splitTarget(request.target);
-      if (['dc', 'datacenter', 'cached'].every((name) => queryValue(query, name) === undefined))
+      if (partOf('datacenter', query) === '' && queryValue(query, 'cached') === undefined)
         request.node.cutOffUntilMs = clock.monotonicMs() + CUT_OFF_MS;
       return response;
     };

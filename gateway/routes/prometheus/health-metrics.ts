@@ -21,6 +21,8 @@ import {
   jsonOf,
   type UpstreamResponse,
 } from '../../http/message.ts';
+import { AGENT_PARTS, callerHeaders, parametersOf } from '../../http/scope.ts';
+import { withoutQuery } from '../../http/target.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import { type Dispatch, internalRead } from '../../upstream/request.ts';
 import {
@@ -226,7 +228,8 @@ function peerCounter({ live, clock }: HealthMetricsOptions) {
   ): Promise<number | undefined> => {
     const last = known.get(datacenter);
     if (last !== undefined && clock.monotonicMs() < last.untilMs) return last.count;
-    const request = internalRead(`/v1/status/peers?${datacenterQuery}`, credentials);
+    const target = withoutQuery(`/v1/status/peers?${datacenterQuery}`, ...parametersOf(AGENT_PARTS));
+    const request = internalRead(target, callerHeaders(credentials, []));
     try {
       const response = await live({ ...request, retryForMs: PEERS_TIMEOUT_MS, limitMs: PEERS_TIMEOUT_MS });
       const peers = response.status === 200 ? jsonOf(response) : undefined;

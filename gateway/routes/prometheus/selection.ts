@@ -1,19 +1,26 @@
 /** Parameters, service selection and all-or-nothing responses of the Prometheus routes. */
 
 import type { Cancellation } from '../../../shared/async/cancellation.ts';
-import { ConsulError } from '../../../shared/errors.ts';
+import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import {
   type BufferedResponse,
-  CREDENTIALS,
   expectBuffered,
   type HeaderList,
   isRecord,
-  onlyHeaders,
   parseJson,
   textResponse,
   type UpstreamResponse,
 } from '../../http/message.ts';
-import { splitTarget } from '../../http/target.ts';
+import {
+  CLUSTER_PARTS,
+  callerHeaders,
+  IMPORT_PARTS,
+  parametersOf,
+  partOf,
+  scopeOf,
+  scopePairs,
+} from '../../http/scope.ts';
+import { splitTarget, withoutQuery } from '../../http/target.ts';
 
 /** Reads from a view that stays open while scrapes continue, falling back to an agent. */
 export type ReadFromView = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
@@ -65,9 +72,7 @@ export function catalogRoute(
     credentials: HeaderList,
   ) => Promise<UpstreamResponse>,
 ): PrometheusRoute {
-  return async ({ method, target, headers, gone, onSelected }) => {
-    if (method !== 'GET' && method !== 'HEAD') return textResponse(405, `method ${method} not allowed`);
-    const credentials = onlyHeaders(headers, CREDENTIALS);
+  const scrape: PrometheusRoute = async ({ target, headers: credentials, gone, onSelected }) => {
     const read: ScrapeRead = (path) =>
       // Prometheus repeats a scrape that timed out. Unfinished ones would pile up and slow down the next.
       gone?.isCancelled
@@ -85,23 +90,43 @@ export function catalogRoute(
       throw error;
     }
   };
+  return async (request) => {
+    const { method, target, headers } = request;
+    if (method !== 'GET' && method !== 'HEAD') return textResponse(405, `method ${method} not allowed`);
+    const response = await scrape({ ...request, headers: callerHeaders(headers) });
+    if (response.status !== 400 || partOf('partition', splitTarget(target).query, headers) !== 'default')
+      return response;
+    // Agents without partitions refuse even this one, which is all that they have.
+    return scrape({
+      ...request,
+      target: withoutQuery(target, ...parametersOf(['partition'])),
+      headers: callerHeaders(headers, ['namespace']),
+    });
+  };
 }
 
+/** @throws ConsulError 400 if it selects a peer's or a sameness group's services without naming them */
 export function parseSelection(parameters: URLSearchParams): Selection {
   const services = parameters.getAll('service').filter((name) => name !== '');
   const tags = parameters.getAll('tag').filter((tag) => tag !== '');
-  const scope = ['stale', ...pairsOf(parameters, ['dc', 'ns', 'token'])];
+  const given = scopeOf(parameters.toString());
+  const imports = scopePairs(given, IMPORT_PARTS);
+  // Consul would list the local services.
+  if (imports.length > 0 && services.length === 0)
+    throw badRequest('With peer or sameness-group, name the services with service=NAME.');
+  const scope = ['stale', ...scopePairs(given, CLUSTER_PARTS), ...pairsOf(parameters, ['token'])];
   const common = [...scope, ...pairsOf(parameters, ['node-meta'])];
   for (const pair of parameters.getAll('node_meta')) common.push(`node-meta=${encodeURIComponent(pair)}`);
   const instances = [
     ...common,
+    ...imports,
     ...pairsOf(parameters, ['tag', 'filter']),
     ...(isSet(parameters, 'passing') ? ['passing'] : []),
   ];
   return {
     services: services.length === 0 ? undefined : [...new Set(services)].sort(),
     tags,
-    datacenter: parameters.get('dc') ?? '',
+    datacenter: given.datacenter,
     separator: parameters.get('tag_separator') || ',',
     hasMetaLabels: isSet(parameters, 'meta-labels'),
     instanceQuery: instances.join('&'),

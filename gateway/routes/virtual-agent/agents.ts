@@ -11,7 +11,7 @@ import {
   withoutHeaders,
 } from '../../http/message.ts';
 import { kindOf } from '../../http/request-kind.ts';
-import { type Tenancy, tenancyQuery } from '../../http/tenancy.ts';
+import { AGENT_PARTS, type Scope, scopePairs } from '../../http/scope.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../../upstream/request.ts';
 
@@ -88,19 +88,19 @@ const withoutContent = derivedHeaders((headers) => withoutHeaders(headers, CONTE
 
 interface Caller {
   readonly request: PoolRequest;
-  readonly tenancy: Tenancy;
+  readonly scope: Scope;
 }
 
-/** Builds a gateway-originated request that carries the caller's token, address and tenancy. */
+/** Builds a gateway-originated request that carries the caller's token, address, namespace and partition. */
 export function internalRequest(
-  { request: caller, tenancy }: Caller,
+  { request: caller, scope }: Caller,
   method: 'GET' | 'PUT',
   path: string,
   body?: unknown,
 ): PoolRequest {
   // Copy the token parameter verbatim.
   const token = /[?&](token=[^&]*)/.exec(caller.target)?.[1];
-  const added = [token, tenancyQuery(tenancy)].filter(Boolean).join('&');
+  const added = [token, ...scopePairs(scope, AGENT_PARTS)].filter(Boolean).join('&');
   const target = added === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${added}`;
   const query = internalRead(target, withoutContent(caller.headers));
   if (method === 'GET') return query;

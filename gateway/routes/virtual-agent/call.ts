@@ -4,7 +4,7 @@ import { ASSIGNED_NODE_HEADER } from '../../../shared/http/placement-headers.ts'
 import type { Logger } from '../../../shared/log.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import { headerOf } from '../../http/message.ts';
-import type { Tenancy } from '../../http/tenancy.ts';
+import type { Scope } from '../../http/scope.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { OwnedKind, SendToAgent } from './agents.ts';
@@ -15,7 +15,7 @@ import type { SilenceDetector } from './silent-agents.ts';
 export interface Call {
   readonly request: PoolRequest;
   /** IDs are unique only within it. Agents ignore `dc` and `peer` on these endpoints. */
-  readonly tenancy: Tenancy;
+  readonly scope: Scope;
   /** Adds a warning header to the response. */
   readonly warn: (text: string) => void;
 }

@@ -2,7 +2,14 @@
 
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
-import { type Tenancy, tenancyQuery } from '../../http/tenancy.ts';
+import type { HeaderList } from '../../http/message.ts';
+import {
+  AGENT_PARTS,
+  isUnknownConsulHeader,
+  type Scope,
+  scopeHeadersKey,
+  scopePairs,
+} from '../../http/scope.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
@@ -25,7 +32,8 @@ export interface CachedOwner extends Owner {
 interface Key {
   readonly kind: OwnedKind;
   readonly id: string;
-  readonly tenancy: Tenancy;
+  readonly scope: Scope;
+  readonly request: { readonly headers: HeaderList };
 }
 
 interface Entry extends CachedOwner {
@@ -66,7 +74,8 @@ export class OwnerCache {
 }
 
 /** An ID that imitates a prefix only gets a wrong guess, which the agent's 404 corrects. */
-function textOf({ id, tenancy }: Key): string {
-  const prefix = tenancyQuery(tenancy);
+function textOf({ id, request, scope }: Key): string {
+  const prefix =
+    scopePairs(scope, AGENT_PARTS).join('&') + scopeHeadersKey(request.headers, isUnknownConsulHeader);
   return prefix === '' ? id : `${prefix} ${id}`;
 }

@@ -4,7 +4,7 @@ import { ConsulError } from '../../../shared/errors.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
-import { tenancyOf } from '../../http/tenancy.ts';
+import { scopeOf } from '../../http/scope.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { internalRequest } from './agents.ts';
 import { outcomeOf } from './outcome.ts';
@@ -18,7 +18,7 @@ const retryOperation = (env, request, attempt) =>
 test('a write is repeated if its service moved before the commit', async () => {
   const env = simulatedEnv(1);
   const request = internalRequest(
-    { request: internalRead('/', []), tenancy: tenancyOf('/', []) },
+    { request: internalRead('/', []), scope: scopeOf('') },
     'PUT',
     '/v1/agent/check/register',
     {},

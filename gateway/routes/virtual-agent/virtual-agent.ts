@@ -7,8 +7,8 @@ import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { STATUS_CODES_LEVEL } from '../../../shared/model/floating.ts';
 import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { scopeOf } from '../../http/scope.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
-import { tenancyOf } from '../../http/tenancy.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { registrationKeys } from '../../upstream/idempotency.ts';
@@ -56,8 +56,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     const warn = (text: string) => {
       warnings = (warnings ?? new Set<string>()).add(text);
     };
-    const tenancy = tenancyOf(request.target, request.headers);
-    return strategies[routing]({ request, tenancy, warn }, id).then((response) => {
+    const scope = scopeOf(splitTarget(request.target).query, request.headers);
+    return strategies[routing]({ request, scope, warn }, id).then((response) => {
       // An agent cannot tell a wrong ID from that of a service that has moved.
       if (response.status === 404 && id !== '' && request.method !== 'GET' && !isEndOfHold(request))
         options.logger.warn('no agent has this service or check', {
@@ -154,9 +154,9 @@ function strategiesOf(context: Context): Readonly<Record<Routing, Strategy>> {
       });
     },
     recheck: (call, id) => drive(context, { ...call, action: 'heartbeat', kind: 'service', id }),
-    heartbeat: ({ request: given, tenancy, warn }, id) => {
+    heartbeat: ({ request: given, scope, warn }, id) => {
       const request = { ...given, requestId: nextHeartbeatId(), headers: poller.named(given.headers) };
-      return drive(context, { action: 'heartbeat', kind: 'check', id, request, tenancy, warn });
+      return drive(context, { action: 'heartbeat', kind: 'check', id, request, scope, warn });
     },
     'merge-lists': ({ request }) => fanOut.mergeLists(floating(request)),
     'merge-health': ({ request }) => fanOut.mergeHealth(request),
@@ -181,7 +181,7 @@ function heartbeatIds(random: Random): () => string {
 
 function registerService(context: Context, given: Call): Promise<UpstreamResponse> {
   const body = bodyOf(given.request);
-  const call = withTenancyOf(body, given);
+  const call = withScopeOf(body, given);
   const id = fieldOf(body, 'ID', 'Name');
   if (id === '') return context.dispatch(call.request);
   const checks = checksIn(body, id);
@@ -199,7 +199,7 @@ function registerService(context: Context, given: Call): Promise<UpstreamRespons
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */
 async function registerCheck(context: Context, given: Call): Promise<UpstreamResponse> {
   const body = bodyOf(given.request);
-  const call = withTenancyOf(body, given);
+  const call = withScopeOf(body, given);
   const serviceId = fieldOf(body, 'ServiceID', 'service_id');
   const id = fieldOf(body, 'ID', 'Name');
   if (id === '' && serviceId === '') return context.dispatch(call.request);
@@ -214,9 +214,12 @@ async function registerCheck(context: Context, given: Call): Promise<UpstreamRes
 }
 
 /** A registration's body overrides the query and the headers. */
-function withTenancyOf(body: unknown, call: Call): Call {
-  const namespace = fieldOf(body, 'Namespace') || call.tenancy.namespace;
-  return { ...call, tenancy: { namespace, partition: fieldOf(body, 'Partition') || call.tenancy.partition } };
+function withScopeOf(body: unknown, call: Call): Call {
+  const namespace = fieldOf(body, 'Namespace') || call.scope.namespace;
+  return {
+    ...call,
+    scope: { ...call.scope, namespace, partition: fieldOf(body, 'Partition') || call.scope.partition },
+  };
 }
 
 function floating(request: PoolRequest): PoolRequest {

@@ -7,15 +7,8 @@ import { PREFETCH_MS } from '../../../shared/http/permission-epoch.ts';
 import { credentialHash } from '../../cache/cache-key.ts';
 import { inBatches } from '../../cache/coalesce.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
-import {
-  CREDENTIALS,
-  EMPTY,
-  type HeaderList,
-  headerOf,
-  onlyHeaders,
-  textResponse,
-  type UpstreamResponse,
-} from '../../http/message.ts';
+import { EMPTY, type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { CLUSTER_PARTS, callerHeaders, scopeHeadersKey, scopeOf, scopePairs } from '../../http/scope.ts';
 import { hashed } from '../../http/secrets.ts';
 import { splitTarget, withoutQuery } from '../../http/target.ts';
 import type { Dispatch } from '../../upstream/request.ts';
@@ -113,7 +106,7 @@ export function createChanges(options: ChangesOptions): Changes {
           ? `since ${sinceMs}`
           : `at ${Math.floor(nowMs / PREFETCH_MS)}`;
       if (isStopped) return textResponse(503, 'The gateway is stopping.');
-      const sent = onlyHeaders(headers, CREDENTIALS);
+      const sent = callerHeaders(headers);
       const held = topics.flatMap((topic) => hold(topic, sent, epoch) ?? []);
       const refused = async (): Promise<UpstreamResponse | undefined> => {
         if (held.length < topics.length) return textResponse(503, TOO_MANY);
@@ -131,7 +124,7 @@ export function createChanges(options: ChangesOptions): Changes {
         held.map((feed, i) => feed.until(() => feed.history.index >= (seen[i] ?? 0), CATCH_UP_MS)),
       );
       const positions = held.map((feed, i) => startAt(feed, seen[i] ?? 0));
-      const stream = openStream(idPrefix(topics), positions, () => {
+      const stream = openStream(idPrefix(topics, headers), positions, () => {
         streams.delete(stream);
         release(held);
       });
@@ -181,17 +174,18 @@ function seenIndexes(query: string, headers: HeaderList, topics: readonly Topic[
       'index (or Last-Event-ID) must be the id of an event of this stream, or an X-Consul-Index.',
     );
   // Ignore an ID from a stream with different topics.
-  return prefix === idPrefix(topics) ? indexes.map(Number) : [];
+  return prefix === idPrefix(topics, headers) ? indexes.map(Number) : [];
 }
 
-function idPrefix(topics: readonly Topic[]): string {
-  return hashed(
-    topics.map(({ name, target }) => `${name} ${withoutQuery(target, 'token')}`).join('\n'),
-  ).slice(0, 8);
+/** Unknown headers are left out, because a client could not resume if a proxy changes them with each request. */
+function idPrefix(topics: readonly Topic[], headers: HeaderList): string {
+  const reads = topics.map(({ name, target }) => `${name} ${withoutQuery(target, 'token')}`);
+  return hashed([...reads, ...scopePairs(scopeOf('', headers), CLUSTER_PARTS)].join('\n')).slice(0, 8);
 }
 
 function feedKey({ name, target }: Topic, headers: HeaderList): string {
-  const namespace = headerOf(headers, 'x-consul-namespace') ?? '';
   const pairs = splitTarget(target).query.split('&');
-  return [name, withoutQuery(target, 'token'), namespace, credentialHash(pairs, headers)].join('\n');
+  return [name, withoutQuery(target, 'token'), scopeHeadersKey(headers), credentialHash(pairs, headers)].join(
+    '\n',
+  );
 }

@@ -3,6 +3,7 @@
 import { badRequest } from '../../../shared/errors.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import { isRecord } from '../../http/message.ts';
+import { CLUSTER_PARTS, IMPORT_PARTS, parametersOf } from '../../http/scope.ts';
 import { splitTarget } from '../../http/target.ts';
 
 export type TopicKind = 'service' | 'health' | 'kv' | 'services';
@@ -37,8 +38,8 @@ const MAX_TOPICS = 100;
 const MAX_QUERY = 16_384;
 
 /** Parameters forwarded for every topic. Service and instance lists accept more. */
-const COMMON = ['dc', 'datacenter', 'ns', 'partition', 'stale', 'consistent', 'token'];
-const SERVICES = [...COMMON, 'filter', 'node-meta', 'peer'];
+const COMMON = [...parametersOf(CLUSTER_PARTS), 'stale', 'consistent', 'token'];
+const SERVICES = [...COMMON, 'filter', 'node-meta', ...parametersOf(IMPORT_PARTS)];
 const INSTANCES = [...SERVICES, 'tag'];
 
 /**
