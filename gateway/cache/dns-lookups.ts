@@ -4,7 +4,13 @@
 
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { DEFAULT_DNS_CONFIG, type DnsSettings } from '../../shared/dns/config.ts';
-import type { DnsLookups, PreparedQueryAnswer, ServiceLookup } from '../../shared/dns/lookups.ts';
+import {
+  type ConsulLookups,
+  type DnsLookups,
+  type PreparedQueryAnswer,
+  peerOf,
+  type ServiceLookup,
+} from '../../shared/dns/lookups.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
 import type { HealthEntry, Node, ServiceNode } from '../../shared/model/catalog.ts';
 import { type BufferedResponse, isRecord, isSameBody, jsonOf } from '../http/message.ts';
@@ -24,6 +30,8 @@ export interface HttpLookupsOptions {
   readonly maxCached: number;
   /** Default: any server may respond. */
   readonly staleness?: Staleness;
+  /** False once the agents are known to be Proconsul's. */
+  readonly mayBeConsul?: () => Promise<boolean>;
 }
 
 type Staleness = Pick<DnsSettings, 'allowStale' | 'maxStaleMs'>;
@@ -43,6 +51,7 @@ export function createHttpLookups({
   token,
   maxCached,
   staleness = DEFAULT_DNS_CONFIG,
+  mayBeConsul,
 }: HttpLookupsOptions): DnsLookups {
   const mode = consistencyQuery(staleness);
   const cache = new LruCache<string, CachedLookup>(maxCached, {
@@ -81,7 +90,27 @@ export function createHttpLookups({
     return undefined;
   };
 
+  const consul: ConsulLookups = {
+    ofPeer: (peer) => ({
+      // Only this endpoint shows imported nodes.
+      node: async (name) => {
+        const nodes = listOf<Node>(
+          await get(`/v1/internal/ui/nodes?${mode}&${equalsInAnyCase('Node', name)}`),
+        );
+        return nodes.find((node) => peerOf(node) === peer && node.Node.toLowerCase() === name);
+      },
+      service: async (lookup) => {
+        const found = listOf<HealthEntry>(
+          await get(`${serviceTarget(lookup, mode)}&peer=${encodeURIComponent(peer)}`),
+        );
+        // A Consul without peering ignores the parameter.
+        return found.every(({ Node: node }) => peerOf(node) !== undefined) ? found : NO_ENTRIES;
+      },
+    }),
+  };
+
   return {
+    consul: async () => ((await mayBeConsul?.()) ? consul : undefined),
     node: async (name, datacenter) => {
       const found = await get(
         `/v1/catalog/node/${encodeURIComponent(name)}?${mode}${inDatacenter(datacenter)}`,
@@ -103,9 +132,9 @@ export function createHttpLookups({
     serviceByAddress: async (address) => {
       const found = await get(`/v1/internal/ui/nodes?${mode}&${equals('Services.Address', address)}`);
       if (found === undefined) return searchServices(address);
-      const services = listOf<{ Services: ServiceBrief[] | null }>(found).flatMap(
-        (node) => node.Services ?? [],
-      );
+      const services = listOf<{ Services: ServiceBrief[] | null }>(found)
+        .filter((node) => peerOf(node) === undefined)
+        .flatMap((node) => node.Services ?? []);
       return services.find((service) => service.Address === address)?.Service;
     },
   };
@@ -138,6 +167,14 @@ function inDatacenter(datacenter: string): string {
 function equals(selector: string, value: string): string {
   const plain = value.replace(/["\\\n]/g, '');
   return `filter=${encodeURIComponent(`${selector} == "${plain}"`)}`;
+}
+
+function equalsInAnyCase(selector: string, value: string): string {
+  const literal = value.replace(
+    /[^a-z0-9]/gu,
+    (character) => `\\x{${character.codePointAt(0)?.toString(16)}}`,
+  );
+  return `filter=${encodeURIComponent(`${selector} matches \`(?i)^${literal}$\``)}`;
 }
 
 // Agents are trusted to follow the API schema; only fields that determine the DNS answer are validated.

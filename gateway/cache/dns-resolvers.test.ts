@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { DNS_SETTINGS } from '../../shared/dns/config.ts';
+import { RCODE_NOERROR, RCODE_NXDOMAIN, RCODE_SERVFAIL } from '../../shared/dns/record-types.ts';
 import { buildQuery, plainAnswer } from '../../shared/dns/testing/fake-catalog.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { leavesOf } from '../../shared/model/read-tree.ts';
@@ -111,4 +112,35 @@ test.each([
   const modes = reads.map((target) => target.split('?')[1]?.replace(/&(dc|filter)=.*/, ''));
   expect(new Set(reads.map((target) => target.split(/[/?]/).slice(2, 4).join('/'))).size).toBe(5);
   expect(new Set(modes)).toEqual(new Set([query]));
+});
+
+test.each([
+  ['proconsul', [RCODE_NOERROR, RCODE_NXDOMAIN, RCODE_NXDOMAIN], 0],
+  ['consul', [RCODE_SERVFAIL, RCODE_SERVFAIL, RCODE_NXDOMAIN], 1],
+  ['unknown', [RCODE_SERVFAIL, RCODE_SERVFAIL, RCODE_NXDOMAIN], 1],
+])('names that only Consul can have, once the agents have shown to be %s', async (product, rcodes, reads) => {
+  const settings = parseSettings({ GATEWAY_NODES: 'agent', GATEWAY_DATACENTER: 'dc1' });
+  let backend = { kind: 'unknown', product: 'unknown' };
+  const poller = {
+    backend: () => backend,
+    refreshIfStale: async () => {
+      backend = { kind: product, product };
+    },
+  };
+  const targets = [];
+  const dispatch = async ({ target }) => {
+    targets.push(target);
+    // As a Consul without peering does, it ignores the peer.
+    return textResponse(200, JSON.stringify(INSTANCES));
+  };
+  const upstream = { ...simulatedEnv(1), settings, poller, isLongRunning: true };
+  const resolver = await createDnsResolvers(dispatch, upstream, silentLogger).forToken('');
+  const seen = [];
+  for (const name of ['web.virtual', 'web.service.team.ns', 'web.service.west.peer']) {
+    const { bytes } = plainAnswer(
+      await resolver.answer(buildQuery(`${name}.consul.`, 'A', {}), 'udp', '127.0.0.1'),
+    );
+    seen.push(bytes[3] & 0x0f);
+  }
+  expect([seen, targets.length]).toEqual([rcodes, reads]);
 });

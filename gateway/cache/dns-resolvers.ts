@@ -34,10 +34,16 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
     expectBuffered(await dispatch({ ...internalRead(target, headers), isUrgent: true, retryForMs }));
   let { datacenter } = upstream.settings;
 
+  const mayBeConsul = async (): Promise<boolean> => {
+    const { poller } = upstream;
+    if (poller.backend().kind === 'unknown') await poller.refreshIfStale();
+    return poller.backend().product !== 'proconsul';
+  };
+
   const create = (read: ReadThrough, token: string, recursor: Recursor | undefined) =>
     createResolver(
       { ...config, datacenter: datacenter || config.datacenter, recursors: recursor ? dnsRecursors : [] },
-      createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS, staleness: config }),
+      createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS, staleness: config, mayBeConsul }),
       {
         env: upstream,
         log,

@@ -56,4 +56,19 @@ export interface DnsLookups {
   nodeByAddress(address: string): MaybePromise<Node | undefined>;
   /** Name of the first service instance with exactly this service address. */
   serviceByAddress(address: string): MaybePromise<string | undefined>;
+  /** Only a gateway has it. Undefined if the agents are known to be Proconsul's. */
+  consul?(): MaybePromise<ConsulLookups | undefined>;
+}
+
+/** In front of Consul, names exist that Proconsul's own catalog cannot have. */
+export interface ConsulLookups {
+  /** Finds what was imported from this peer, and nothing local. */
+  ofPeer(peer: string): Pick<DnsLookups, 'node' | 'service'>;
+}
+
+/** The peer from which Consul has imported a node, or undefined for a local one. */
+export function peerOf(node: object): string | undefined {
+  return 'PeerName' in node && typeof node.PeerName === 'string' && node.PeerName !== ''
+    ? node.PeerName
+    : undefined;
 }

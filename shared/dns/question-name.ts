@@ -14,8 +14,12 @@ export type QueryTarget =
   | { readonly kind: 'query'; readonly query: string; readonly datacenter: string }
   /** An `.addr.` name. The label has not been validated as an address. */
   | { readonly kind: 'address'; readonly label: string }
-  /** A `.virtual.` name. It never resolves, because there are no service mesh virtual IPs. */
+  /** A `.virtual.` name. It never resolves, because only Consul's service mesh has virtual IPs. */
   | { readonly kind: 'virtual' }
+  /** A lookup among the imports from a peered cluster. Only Consul has peers. */
+  | { readonly kind: 'peered'; readonly peer: string; readonly target: QueryTarget }
+  /** It names a namespace, partition or sameness group of Consul Enterprise. */
+  | { readonly kind: 'enterprise' }
   /** `address` is undefined unless the name is a complete reverse name. */
   | { readonly kind: 'reverse'; readonly address: string | undefined }
   /** The name is in a served zone but matches no known pattern. */
@@ -42,6 +46,9 @@ export interface Zones {
 const INVALID: QueryTarget = { kind: 'invalid' };
 const FOREIGN: QueryTarget = { kind: 'foreign' };
 const VIRTUAL: QueryTarget = { kind: 'virtual' };
+const ENTERPRISE: QueryTarget = { kind: 'enterprise' };
+/** Each follows a name, as in `web.service.team.ns.dc1.dc`. */
+const MARKS: ReadonlySet<string> = new Set(['dc', 'peer', 'ns', 'ap', 'sg']);
 const KEYWORDS: ReadonlySet<string> = new Set([
   'service',
   'connect',
@@ -94,6 +101,12 @@ export function parseZoneLabels(labels: readonly string[], type: number, ownData
   if (at < 1 || port === undefined || suffix.some((label) => KEYWORDS.has(label)))
     return parseLookup(labels, type, ownDatacenter);
   const target = parseLookup([...labels.slice(0, at + 1), ...suffix], type, ownDatacenter);
+  return withPort(target, port);
+}
+
+function withPort(target: QueryTarget, port: string): QueryTarget {
+  if (target.kind === 'peered') return { ...target, target: withPort(target.target, port) };
+  if (target.kind === 'enterprise') return target;
   return target.kind === 'service' && target.port === undefined ? { ...target, port } : INVALID;
 }
 
@@ -103,11 +116,25 @@ function parseLookup(labels: readonly string[], type: number, ownDatacenter: str
   if (keyword === undefined) return INVALID;
   const isShort = !KEYWORDS.has(keyword);
   const parts = labels.slice(0, isShort ? at + 1 : at);
+  if (parts.length === 0) return INVALID;
+  const read = (datacenter: string) => readParts(isShort ? 'service' : keyword, parts, datacenter);
+  const suffix = labels.slice(at + 1);
   // The datacenter can be followed by a `dc` label: `web.service.dc1.dc`.
-  const [datacenter = ownDatacenter, mark = 'dc', ...more] = labels.slice(at + 1);
-  const isMark = mark === 'dc' || (mark === 'peer' && keyword === 'virtual');
-  if (parts.length === 0 || !isMark || more.length > 0) return INVALID;
-  return readParts(isShort ? 'service' : keyword, parts, datacenter);
+  const [name = ownDatacenter, mark = 'dc'] = suffix;
+  if (suffix.length <= 2 && mark === 'dc') return read(name);
+  if (suffix.length === 2 && mark === 'peer') {
+    if (keyword === 'virtual') return VIRTUAL;
+    return keyword === 'query' ? INVALID : { kind: 'peered', peer: name, target: read('') };
+  }
+  return isEnterpriseSuffix(suffix, ownDatacenter) ? ENTERPRISE : INVALID;
+}
+
+/** Pairs of a name and a mark, or the older form `NAMESPACE.DATACENTER`. */
+function isEnterpriseSuffix(suffix: readonly string[], ownDatacenter: string): boolean {
+  if (suffix.length === 2 && suffix[1] === ownDatacenter) return true;
+  const marks = suffix.filter((_, i) => i % 2 === 1);
+  const isPaired = suffix.length === 2 * marks.length && marks.every((mark) => MARKS.has(mark));
+  return isPaired && marks.some((mark) => mark !== 'dc' && mark !== 'peer');
 }
 
 /** In SRV questions `_web._tcp.consul` is `_web._tcp.service.consul`. */

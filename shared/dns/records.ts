@@ -86,14 +86,16 @@ export function zoneNames(domain: string): ZoneNames {
   return { text, apex, soaMname, soaRname };
 }
 
-/** Builds `<first>.<kind>.<datacenter>.<domain>`. Returns undefined if the name is invalid. */
+/** Builds `<first>.<kind>.<datacenter>.<domain>`, where the datacenter may be ''. Returns undefined if the name is invalid. */
 export function nameInZone(
   zone: ZoneNames,
   first: string,
   kind: 'node' | 'addr' | 'service',
   datacenter: string,
 ): Name | undefined {
-  return nameFromText(`${first}.${kind}.${datacenter}.${zone.text === '.' ? '' : zone.text}`);
+  return nameFromText(
+    `${first}.${kind}.${datacenter && `${datacenter}.`}${zone.text === '.' ? '' : zone.text}`,
+  );
 }
 
 /** @param nowMs wall clock, for the serial */

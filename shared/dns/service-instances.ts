@@ -6,6 +6,7 @@ import type { HealthEntry } from '../model/catalog.ts';
 import { hexOf } from './addresses.ts';
 import type { DnsConfig } from './config.ts';
 import { srvWeight } from './health.ts';
+import { peerOf } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import { type Name, nameFromText } from './name.ts';
 import { TYPE_SRV } from './record-types.ts';
@@ -190,10 +191,16 @@ function srvTarget(
   entry: HealthEntry,
   ip: Uint8Array,
   kind: 'node' | 'addr',
-  { datacenter, zone }: Rendering,
+  rendering: Rendering,
 ): Name | undefined {
-  const named = kind === 'node' ? nameInZone(zone, entry.Node.Node, 'node', datacenter) : undefined;
-  return named ?? nameInZone(zone, hexOf(ip), 'addr', datacenter);
+  const named = kind === 'node' ? nodeName(entry, rendering) : undefined;
+  return named ?? nameInZone(rendering.zone, hexOf(ip), 'addr', rendering.datacenter);
+}
+
+/** A prepared query can also return a peer's nodes, whose names local ones may have too. */
+function nodeName({ Node: node }: HealthEntry, { datacenter, zone }: Rendering): Name | undefined {
+  const peer = peerOf(node);
+  return nameInZone(zone, node.Node, 'node', peer === undefined ? datacenter : `${peer}.peer`);
 }
 
 function srvAnswer(entry: HealthEntry, target: Name, { ttl, datacenter, config }: Rendering): ResourceRecord {
@@ -205,10 +212,10 @@ function srvKey(entry: HealthEntry, { type, datacenter, config }: Rendering): st
   return JSON.stringify([entry.Node.Node, address, servicePort(entry.Service, datacenter, config)]);
 }
 
-function metaTexts(entry: HealthEntry, { ttl, datacenter, config, zone }: Rendering): ResourceRecord[] {
-  if (!config.enableAdditionalNodeMetaTxt) return [];
-  const owner = nameInZone(zone, entry.Node.Node, 'node', datacenter);
-  return owner === undefined ? [] : nodeMetaRecords(owner, ttl, entry.Node.Meta);
+function metaTexts(entry: HealthEntry, rendering: Rendering): ResourceRecord[] {
+  if (!rendering.config.enableAdditionalNodeMetaTxt) return [];
+  const owner = nodeName(entry, rendering);
+  return owner === undefined ? [] : nodeMetaRecords(owner, rendering.ttl, entry.Node.Meta);
 }
 
 function swap(items: Instance[], i: number, j: number): void {

@@ -69,13 +69,26 @@ function lookUp(context: ResolverContext, question: ZoneQuestion): MaybePromise<
     case 'address':
       return answerAddress(context, question, target.label);
     case 'virtual':
-      return EMPTY_SECTIONS;
+    case 'peered':
+    case 'enterprise':
+      return chain(context.lookups.consul?.(), (consul) => {
+        if (consul === undefined)
+          return target.kind === 'virtual' ? EMPTY_SECTIONS : invalidName(context, question);
+        // Consul may know the name, so it must not be denied.
+        if (target.kind !== 'peered') return SERVFAIL_SECTIONS;
+        const lookups = { ...context.lookups, ...consul.ofPeer(target.peer) };
+        return lookUp({ ...context, lookups }, { ...question, target: target.target });
+      });
     case 'invalid':
     case 'foreign':
     case 'reverse':
-      context.log.warn('QName invalid', { qname: presentName(question.name.wire) });
-      return nameError(soaOf(context));
+      return invalidName(context, question);
   }
+}
+
+function invalidName(context: ResolverContext, question: ZoneQuestion): Sections {
+  context.log.warn('QName invalid', { qname: presentName(question.name.wire) });
+  return nameError(soaOf(context));
 }
 
 function sectionsOfError(context: ResolverContext, error: ConsulError): Sections {

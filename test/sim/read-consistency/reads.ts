@@ -192,6 +192,8 @@ const QUESTIONS: Readonly<Record<QueryTarget['kind'], readonly Question[]>> = {
   ],
   address: [[() => 'c0000201.addr.dc1.consul', ['A']]],
   virtual: [[({ service, zone }) => `${service}.virtual.${zone}`, ['A']]],
+  peered: [[({ service }) => `${service}.service.west.peer.consul`, ['A']]],
+  enterprise: [[({ service }) => `${service}.service.team.ns.consul`, ['A']]],
   reverse: [
     [({ node }, random) => reverse(pick(random, nodeAddresses(node))), ['PTR']],
     [({ node, service }, random) => reverse(pick(random, serviceAddresses(node, service))), ['PTR']],
