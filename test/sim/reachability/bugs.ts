@@ -86,8 +86,8 @@ export const BUGS: readonly ReachabilityBug[] = [
     1,
     /moved without a reason/,
     GATEWAY,
-    'relayed(given.request, plan.inPlaceOf.node)',
-    'given.request',
+    'relayed(call.request, plan.inPlaceOf.node)',
+    'call.request',
   ),
   bug(
     'expiry-without-grace',
