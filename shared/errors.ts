@@ -145,3 +145,18 @@ export const withDivision = (refusal: string, processes = 1): string =>
   processes > 1
     ? `${refusal} The limit is divided among ${processes} processes, and this one has used its share.`
     : refusal;
+
+const MAX_CAUSES = 8;
+
+/** The code of the failed system call that is the error or one of its causes, such as `EMFILE`. */
+export function systemCodeOf(error: unknown): string | undefined {
+  for (let each = error, depth = 0; each instanceof Error && depth < MAX_CAUSES; each = each.cause, depth++)
+    if ('syscall' in each && 'code' in each) return String(each.code);
+  return undefined;
+}
+
+/** Whether the process or the system has no free file descriptor. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  const code = systemCodeOf(error);
+  return code === 'EMFILE' || code === 'ENFILE';
+}

@@ -2,9 +2,9 @@
 
 import { Readable } from 'node:stream';
 import { buildConnector, type Dispatcher, type Pool } from 'undici';
+import { isOutOfDescriptors } from '../../shared/errors.ts';
 import { concatChunks } from '../../shared/http/body.ts';
 import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
-import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
 import {
   EMPTY,
   type HeaderList,

@@ -2,10 +2,9 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../../shared/errors.ts';
+import { messageOf, systemCodeOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { struct, text } from '../../shared/model/schema.ts';
-import { systemCodeOf } from '../../shared/node/system-errors.ts';
 import { type AgentTokenKind, AgentTokens, type SetTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { readJson } from '../lib/go-json.ts';

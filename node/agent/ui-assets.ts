@@ -3,9 +3,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isOutOfDescriptors } from '../../shared/errors.ts';
 import { missingUi, type UiFiles } from '../../shared/http/ui-bundle.ts';
 import type { Logger } from '../../shared/log.ts';
-import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
 import { readUiFiles } from '../../shared/node/ui-files.ts';
 import type { UiAsset } from '../http/options.ts';
 

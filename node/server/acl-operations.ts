@@ -5,10 +5,9 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Env, randomUuid } from '../../shared/env.ts';
-import { ConsulError, permissionDenied, refused } from '../../shared/errors.ts';
+import { ConsulError, isOutOfDescriptors, permissionDenied, refused } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { type AclToken, MANAGEMENT_POLICY } from '../../shared/model/acl.ts';
-import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
 import { decodeText } from '../../shared/node/text-file.ts';
 import { newToken } from '../acl/new-token.ts';
 import {

@@ -3,9 +3,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { realEnv } from '../env.ts';
+import { isOutOfDescriptors } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { descriptorReserve, type ReserveEvent } from './descriptor-reserve.ts';
-import { isOutOfDescriptors } from './system-errors.ts';
 
 const DESCRIPTORS = '/proc/self/fd';
 const INTERVAL_MS = 1000;

@@ -1,23 +1,10 @@
-/** Recognizes failed system calls, and repeats work until they succeed. */
+/** Repeats work until its system calls succeed. */
 
 import { type Backoff, backoffMs } from '../async/backoff.ts';
 import { type Clock, pause } from '../env.ts';
+import { systemCodeOf } from '../errors.ts';
 
 const BACKOFF: Backoff = { initialMs: 500, maxMs: 30_000 };
-const MAX_CAUSES = 8;
-
-/** The code of the failed system call that is the error or one of its causes, such as `EMFILE`. */
-export function systemCodeOf(error: unknown): string | undefined {
-  for (let each = error, depth = 0; each instanceof Error && depth < MAX_CAUSES; each = each.cause, depth++)
-    if ('syscall' in each && 'code' in each) return String(each.code);
-  return undefined;
-}
-
-/** Whether the process or the system has no free file descriptor. */
-export function isOutOfDescriptors(error: unknown): boolean {
-  const code = systemCodeOf(error);
-  return code === 'EMFILE' || code === 'ENFILE';
-}
 
 export interface RetryOptions {
   readonly clock: Clock;

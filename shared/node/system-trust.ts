@@ -1,8 +1,8 @@
 /** The default trust store for TLS connections that configure no CA. */
 
 import { closeSync, openSync } from 'node:fs';
+import { isOutOfDescriptors } from '../errors.ts';
 import { loadTls } from './builtin-tls.ts';
-import { isOutOfDescriptors } from './system-errors.ts';
 
 let isDone = false;
 

@@ -1,8 +1,7 @@
 /** Loads a server's Raft state from disk: the log, the latest snapshot and any manual recovery file. */
 
-import { messageOf } from '../../../shared/errors.ts';
+import { isOutOfDescriptors, messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
 import { unreadableEntryAdvice } from '../bad-entry.ts';
 import { asIndex } from '../core/entry.ts';
 import { deletePeersFile, findPeersFile, PeersFileError, parsePeersFile } from '../recovery.ts';

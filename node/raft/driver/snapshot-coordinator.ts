@@ -1,8 +1,7 @@
 /** Coordinates taking, sending, receiving and installing snapshots. */
 
 import type { Timer } from '../../../shared/env.ts';
-import { messageOf, refused } from '../../../shared/errors.ts';
-import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
+import { isOutOfDescriptors, messageOf, refused } from '../../../shared/errors.ts';
 import type { RaftCore } from '../core/core.ts';
 import { asIndex, type SnapshotMeta } from '../core/entry.ts';
 import type { Input } from '../core/input.ts';

@@ -4,7 +4,7 @@
  */
 
 import { constants } from 'node:os';
-import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
+import { isOutOfDescriptors } from '../../../shared/errors.ts';
 
 /** A file open for appending. Calls must not overlap. */
 export interface AppendFile {

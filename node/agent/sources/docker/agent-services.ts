@@ -1,12 +1,11 @@
 /** Registers container instances as the agent's own services, which it persists and anti-entropy syncs. */
 
 import type { Clock } from '../../../../shared/env.ts';
-import { ConsulError, messageOf } from '../../../../shared/errors.ts';
+import { ConsulError, messageOf, systemCodeOf } from '../../../../shared/errors.ts';
 import { changedFields, DOCKER_OWNER, OWNER_KEY } from '../../../../shared/instances/canonical-definition.ts';
 import { definitionProblem } from '../../../../shared/instances/validation.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
-import { systemCodeOf } from '../../../../shared/node/system-errors.ts';
 import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
 import type { CallerResolver } from '../../../acl/caller-resolver.ts';
 import { isUnresolved } from '../../../acl/remote-tokens.ts';

@@ -2,9 +2,8 @@
 
 import { createBackoff } from '../../../../shared/client/pacing.ts';
 import { type Env, pause } from '../../../../shared/env.ts';
-import { messageOf } from '../../../../shared/errors.ts';
+import { messageOf, systemCodeOf } from '../../../../shared/errors.ts';
 import type { Logger } from '../../../../shared/log.ts';
-import { systemCodeOf } from '../../../../shared/node/system-errors.ts';
 import { at, textAt } from '../../cloud-join/cloud-api.ts';
 import { failureLog, RESYNC_INTERVAL_MS, RETRY_BACKOFF } from '../reconciler.ts';
 import { type Container, parseContainer, SIGKILL } from './container.ts';
