@@ -159,7 +159,7 @@ test('a long list of agents fits into the warning', async () => {
   expect(warning).toMatch(/^These agents were not asked.*: lost0 .* and 15 more$/);
 });
 
-describe('a service without an address', () => {
+describe("a service that refers to its agent's machine", () => {
   const advertise = (Addr: string) => {
     pool.override = ({ name, role }, { url }, response) =>
       url === '/v1/agent/self' &&
@@ -181,6 +181,18 @@ describe('a service without an address', () => {
     expect(await warningFor({ Name: 'web', ID: 'local' })).toBeNull();
     expect(await warningFor({ Name: 'named' }, { 'X-Proconsul-Node': 'c1' })).toBeNull();
     expect((await put('agent/check/register', { Name: 'c', TTL: '1m' })).warning).not.toContain('no address');
+  });
+
+  test.each([
+    [{ HTTP: 'http://localhost:9200/' }, /localhost/],
+    [{ docker_container_id: 'cache', Args: ['true'] }, /Docker or systemd/],
+    [{ OSService: 'cache' }, /Docker or systemd/],
+    [{ Args: ['true'] }, /a script/],
+  ])('gets a warning for the check %j', async (probe, warning) => {
+    advertise('10.0.0.1');
+    await open();
+    const body = { Name: 'new', Address: '10.0.0.5', Check: { ...probe, Interval: '5s' } };
+    expect((await put('agent/service/register', body)).warning).toMatch(warning);
   });
 
   test('gets none if the agent is on loopback, as on Proconsul', async () => {

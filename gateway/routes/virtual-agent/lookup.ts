@@ -254,13 +254,8 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
   const described = names.map((name, i) => {
     const entry = entries[i];
     const instance = isRecord(entry) ? instanceOf({ ...entry, Service: services[i] }) : undefined;
-    const role =
-      name.toLowerCase() === carrier?.toLowerCase()
-        ? 'assigned'
-        : entry === null
-          ? 'hidden'
-          : localRole(call, instance);
-    return { name, instance, role } as const;
+    if (name.toLowerCase() === carrier?.toLowerCase()) return { name, instance, role: 'assigned' } as const;
+    return { name, instance, role: entry === null ? 'hidden' : localRole(call, instance) } as const;
   });
   const holders = described.flatMap(({ name, ...holder }): Holder | [] => {
     const node = pool.byName(name);

@@ -1,7 +1,7 @@
 /** Sends one request through a whole gateway to a model cluster, in simulated time. */
 
-import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../../shared/log.ts';
+import { turns } from '../../../../shared/testing/eventually.ts';
 import { SimulatedClock } from '../../../../shared/testing/simulated-env.ts';
 import { createApp } from '../../../app.ts';
 import { createMemoryState } from '../../../cache/store.ts';
@@ -101,7 +101,7 @@ async function settled<T>(clock: SimulatedClock, work: Promise<T>): Promise<T> {
     isDone = true;
   };
   work.then(end, end);
-  for (await setImmediate(); !isDone; await setImmediate()) clock.fireNext();
+  for (await turns(1); !isDone; await turns(1)) clock.fireNext();
   return work;
 }
 
