@@ -87,7 +87,9 @@ export function createOutageDetector({
     const wasLasting = isLasting;
     isLasting = !served && clock.monotonicMs() - beganMs >= LASTING_OUTAGE_MS;
     const wasReported = isReported;
-    isReported = !served && (wasReported || isLasting || roundTrips.isKnown || awaited().length === 0);
+    // Before any response, silence may only be distance, unless the previous process had found an outage too.
+    const isCertain = roundTrips.isKnown || awaited().length === 0 || clock.monotonicMs() < inheritedUntilMs;
+    isReported = !served && (wasReported || isLasting || isCertain);
     if (served && wasReported) logger.info('a server responds again');
     if (isReported && !wasReported)
       logger.warn('no server responds; serving stored responses where possible');
