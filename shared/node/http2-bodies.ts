@@ -18,13 +18,13 @@ import {
 
 /** A connection's bodies divide this among them. None waits for another, which its client might read last. */
 const TOTAL_SLICE_BYTES = 2 * 1024 * 1024;
+const MAX_QUEUED_BYTES = 128 * 1024;
 /** Once unsent responses exceed their share of the memory, connections with more than this of them must wait. */
 const BACKLOG_BYTES = 10e6;
 
 interface Backlog {
-  bodies: number;
   bytes: number;
-  /** The sum of the bodies' largest possible slices. */
+  /** The sum of the bodies' largest possible slices, and of the parts that are queued. */
   sliceBytes: number;
 }
 
@@ -44,10 +44,21 @@ export function endWithBody(
 
 /** Sends one part of a streamed body. @returns a promise if the next part must wait for it */
 export function writeBodyPart(stream: Http2Stream, part: Uint8Array): Promise<void> | undefined {
-  if (part.length === 0) return undefined;
-  if (stream.writableLength + part.length > SMALL_SLICE_BYTES) return sendSlices(stream, part, false);
-  stream.write(part, watched(stream, part.length));
-  return undefined;
+  const { session, writableLength } = stream;
+  const { length } = part;
+  if (length === 0 || session === undefined) return undefined;
+  if (writableLength + length <= SMALL_SLICE_BYTES) return void stream.write(part, watched(stream, length));
+  const backlog = backlogOf(session);
+  const totalBytes = backlog.sliceBytes + length;
+  // Parts that fit the output buffer of TLS are counted with it. Queueing them saves turns of the event loop.
+  const mayQueue =
+    session.encrypted && writableLength + length <= MAX_QUEUED_BYTES && totalBytes <= TOTAL_SLICE_BYTES;
+  if (!mayQueue || writableBytes(session, totalBytes) < totalBytes) return sendSlices(stream, part, false);
+  backlog.sliceBytes += length;
+  const written = (): void => {
+    backlog.sliceBytes -= length;
+  };
+  return void stream.write(part, watched(stream, length, written));
 }
 
 /** Whether the session may start another request, given the responses that its client has yet to read. */
@@ -60,11 +71,9 @@ export function admitResponse(session: Http2Session): boolean {
 function sendSlices(stream: Http2Stream, body: Uint8Array, isEnd: boolean): Promise<void> {
   const { session } = stream;
   if (session === undefined) return Promise.resolve();
-  const backlog = backlogs.get(session) ?? { bodies: 0, bytes: 0, sliceBytes: 0 };
-  backlogs.set(session, backlog);
+  const backlog = backlogOf(session);
   const { length } = body;
   const count = (change: 1 | -1): void => {
-    backlog.bodies += change;
     backlog.bytes += change * length;
     backlog.sliceBytes += change * Math.min(length, MAX_SLICE_BYTES);
   };
@@ -84,6 +93,12 @@ function sendSlices(stream: Http2Stream, body: Uint8Array, isEnd: boolean): Prom
   };
   count(1);
   return writeSlices(sink, body).then(() => count(-1));
+}
+
+function backlogOf(session: Http2Session): Backlog {
+  const backlog = backlogs.get(session) ?? { bytes: 0, sliceBytes: 0 };
+  backlogs.set(session, backlog);
+  return backlog;
 }
 
 function watched(stream: Http2Stream, bytes: number, written?: (error?: Error | null) => void) {
