@@ -18,7 +18,7 @@ export class ChunkedBody {
    * chunk, it can be held without retaining the body.
    */
   readonly retained: { bytes: number };
-  /** The estimated length, all of which a slow reader retains once the body is shared. */
+  /** What a slow reader is expected to retain once the body is shared. */
   expectedBytes = 0;
   readonly #make: () => Promise<Uint8Array | undefined>;
   #readers: number;

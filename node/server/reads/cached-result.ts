@@ -133,7 +133,7 @@ export class CachedResult {
       return nextChunk(parts, slices, caller);
     };
     const text = isWhole ? bytes : new ChunkedBody(bytes, renderNext, isCached ? undefined : 1);
-    if (text instanceof ChunkedBody) text.expectedBytes = length;
+    if (text instanceof ChunkedBody) text.expectedBytes = Math.min(length, MAX_CACHED_BYTES);
     if (isCached || !isWhole) texts[form] = text;
     if (isCached) rendered(length);
     return text;
