@@ -3,7 +3,7 @@
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { MOVES } from '../leader-metrics.ts';
-import { betterHosts, isAwayFromHome, machineOf } from './hosts.ts';
+import { betterHosts, homesOf, isAwayFromHome, machineOf } from './hosts.ts';
 import type { LiveMover } from './live-mover.ts';
 import { MoveBackoff } from './move-backoff.ts';
 import type { FloatingParts } from './parts.ts';
@@ -51,7 +51,9 @@ export class Homecomings {
   async #move(record: FloatingRecord): Promise<void> {
     const { context, hosts, mailboxes } = this.#parts;
     const { clock } = context.env;
+    const homes = homesOf(record, hosts.all());
     const nodes = betterHosts(record, false, hosts.all())
+      .filter((host) => homes.includes(host))
       .map(({ name }) => name)
       .filter((name) => mailboxes.isResponsive(name));
     if (nodes.length === 0 || !this.#backoff.mayMove(record.id, clock.monotonicMs())) return;

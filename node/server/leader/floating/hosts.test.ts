@@ -115,6 +115,18 @@ describe('a check of a container or unit', () => {
     },
   );
 
+  test.each([
+    [{ isDraining: true }, 's1 c2'],
+    [{ isStopping: true }, 's1 c2'],
+    [{ isHealthy: false }, 's1 c2'],
+    [{}, 's1'],
+  ])(
+    'can leave another agent that has to give it up, in case its machine refuses it: %j',
+    (traits, better) => {
+      expect(choices(on('c1', UNIT), [host('c1', traits), host('c2'), home()]).better).toBe(better);
+    },
+  );
+
   test('has the other agents of its machine as witnesses and destinations', () => {
     const hosts = [
       ...others,

@@ -142,7 +142,21 @@ export function destinations(record: FloatingRecord, isPinned: boolean, hosts: r
   const current = hosts.find(({ key }) => key === nameKey(record.node));
   if (current === undefined) return [];
   const homes = homesOf(record, hosts);
-  if (homes.length > 0 && !homes.includes(current)) return ranked(record, homes);
+  if (homes.length === 0) return equivalents(record, isPinned, current, capable(record, hosts), hosts);
+  if (homes.includes(current)) return equivalents(record, isPinned, current, homes, hosts);
+  if (fitFor(record)(current)) return ranked(record, homes);
+  // Its home may refuse it, for example because it has another service with that ID.
+  const others = capable(record, hosts).filter((host) => !homes.includes(host));
+  return [...ranked(record, homes), ...equivalents(record, isPinned, current, others, hosts)];
+}
+
+function equivalents(
+  record: FloatingRecord,
+  isPinned: boolean,
+  current: Host,
+  candidates: readonly Host[],
+  hosts: readonly Host[],
+): Host[] {
   if (isPinned && !current.isDraining) return [];
   const isFit = fitFor(record);
   const definitions = record.parts.flatMap(({ checks }) =>
@@ -155,9 +169,7 @@ export function destinations(record: FloatingRecord, isPinned: boolean, hosts: r
     (hasAddress || host.address === current.address) && isSameTarget(host);
   return ranked(
     record,
-    (homes.length > 0 ? homes : capable(record, hosts)).filter(
-      (host) => isFit(host) && (current.isDraining || isSameService(host)),
-    ),
+    candidates.filter((host) => isFit(host) && (current.isDraining || isSameService(host))),
   );
 }
 

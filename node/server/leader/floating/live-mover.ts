@@ -13,7 +13,7 @@ import type { FloatingRecord } from '../../../state/records.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
 import { hasTtl, isProbed, probeLimitMs, probeTask } from './check-tasks.ts';
 import type { Disagreements } from './disagreements.ts';
-import { isAwayFromHome } from './hosts.ts';
+import { homesOf, isAwayFromHome } from './hosts.ts';
 import type { FloatingParts } from './parts.ts';
 
 /** Invariant: a service has at most one move in progress, and at most one batch of moves is uncommitted. */
@@ -76,7 +76,7 @@ export class LiveMover {
 
   async #passesOn(node: string, record: FloatingRecord, passedCheck: string | undefined): Promise<boolean> {
     // The statuses of an isolated agent's checks are out of date, and another machine's may be those of a namesake.
-    const isUnreliable = this.#isIsolated(record) || isAwayFromHome(record, this.#parts.hosts.all());
+    const isUnreliable = this.#isIsolated(record) || this.#isHomecoming(record, node);
     const probed = (isUnreliable ? [] : this.#checksOf(record)).filter(
       ({ check, definition }) =>
         isProbed(definition) && isWorse('critical', check.Status) && check.CheckID !== passedCheck,
@@ -167,6 +167,11 @@ export class LiveMover {
 
   #isIsolated({ node }: FloatingRecord): boolean {
     return this.#parts.findings.has(node, 'leader-unreachable');
+  }
+
+  #isHomecoming(record: FloatingRecord, node: string): boolean {
+    const hosts = this.#parts.hosts.all();
+    return isAwayFromHome(record, hosts) && homesOf(record, hosts).some(({ key }) => key === nameKey(node));
   }
 
   #checksOf(record: FloatingRecord): FloatingCheck[] {
