@@ -286,7 +286,7 @@ export function chooseOwner(
 }
 
 /** The agents on the machine whose container or systemd unit the service checks. The leader would move it there. */
-function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode[] {
+export function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode[] {
   if (body === undefined) return [];
   const definition = outlineOf(body);
   const checks = checksOf(definition);

@@ -15,12 +15,13 @@ import { registrationKeys } from '../../upstream/idempotency.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { type SendToAgent, sendingTo, unreachableAgents } from './agents.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
-import type { Call, Context } from './call.ts';
+import type { Call, Context, IdCall } from './call.ts';
 import { drive } from './driver.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
 import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
 import { OwnerCache } from './owner-cache.ts';
+import { homesOf } from './plans.ts';
 import { checksIn, fieldOf } from './registration-body.ts';
 import { detectSilentAgents } from './silent-agents.ts';
 
@@ -50,13 +51,14 @@ type Strategy = (call: Call, id: string) => Promise<UpstreamResponse>;
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   const strategies = strategiesOf(contextOf(options));
   return (request) => {
-    const [routing, id] = routingOf(request.method, splitTarget(request.target).path ?? '');
+    const { path = '', query } = splitTarget(request.target);
+    const [routing, id] = routingOf(request.method, path);
     if (request.body.kind === 'stream' && routing !== 'any-agent') return Promise.resolve(TOO_LARGE);
     let warnings: Set<string> | undefined;
     const warn = (text: string) => {
       warnings = (warnings ?? new Set<string>()).add(text);
     };
-    const scope = scopeOf(splitTarget(request.target).query, request.headers);
+    const scope = scopeOf(query, request.headers);
     return strategies[routing]({ request, scope, warn }, id).then((response) => {
       // An agent cannot tell a wrong ID from that of a service that has moved.
       if (response.status === 404 && id !== '' && request.method !== 'GET' && !isEndOfHold(request))
@@ -190,10 +192,26 @@ function registerService(context: Context, given: Call): Promise<UpstreamRespons
     .filter((claim) => claim.id !== '');
   const namesCodes = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
   const needs = namesCodes ? STATUS_CODES_LEVEL : undefined;
-  return claimCheckIds(context, call, claims, (claimed) => {
+  return claimCheckIds(context, call, claims, async (claimed) => {
     const request = floating({ ...claimed, headers: context.poller.named(claimed.headers) });
-    return drive(context, { ...call, action: 'register', kind: 'service', id, request, body, needs });
+    const registration: IdCall = { ...call, action: 'register', kind: 'service', id, request, body, needs };
+    const response = await drive(context, registration);
+    // Without the body, the ID's hash selects the agent.
+    return (await mayBeRefusedByHome(context, registration, response))
+      ? drive(context, { ...registration, body: undefined })
+      : response;
   });
+}
+
+/** The agent on the machine that a service checks may be outside `floating_hosts`, or have one of its check IDs. */
+async function mayBeRefusedByHome(
+  { pool }: Context,
+  call: IdCall,
+  response: UpstreamResponse,
+): Promise<boolean> {
+  if (response.status !== 400 && response.status !== 500) return false;
+  const { applied, isTransient } = await outcomeOf(call.request, response);
+  return applied === 'no' && !isTransient && homesOf(call, pool.nodes()).length > 0;
 }
 
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */

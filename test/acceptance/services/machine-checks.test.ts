@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
+import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import { eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { releaseBuild } from '../../releases.ts';
 
@@ -118,6 +119,31 @@ describe.skipIf(process.platform !== 'linux')('checks of a container or unit', (
       home.start();
       await isRunning('client1');
     }
+  });
+
+  test('go to another agent if the one on their machine refuses them', async () => {
+    await using cluster = new LocalCluster({});
+    await cluster.add({
+      servers: 1,
+      clients: 2,
+      settings: { floating_hosts: ['client1', 'client2'] },
+      flagsOf: (name) => ['-bind', '-advertise'].map((flag) => `${flag}=${ADDRESSES[name] ?? '127.0.0.1'}`),
+    });
+    await cluster.start();
+    await cluster.waitUntilReady();
+    const register = async (Name, Address, CheckID) => {
+      const body = JSON.stringify({ Name, Address, Check: { ...CHECKS.unit, CheckID } });
+      const url = `${cluster.firstGateway.url}/v1/agent/service/register`;
+      const response = await fetch(url, { method: 'PUT', body });
+      expect([response.status, await response.text()]).toEqual([200, '']);
+      return (await cluster.call(cluster.firstGateway, `catalog/service/${Name}`))[0].Node;
+    };
+    expect(await register('unlisted', '127.0.0.1', 'own')).toMatch(/^client/);
+
+    // One agent cannot have two checks with the same ID.
+    const usual = byRendezvous('second', ['client1', 'client2'], (name) => name);
+    expect(await register('first', ADDRESSES[usual[1]], 'shared')).toBe(usual[1]);
+    expect(await register('second', ADDRESSES[usual[1]], 'shared')).toBe(usual[0]);
   });
 
   test('move to their machine if an earlier gateway has placed them elsewhere, even though they fail there', async () => {
