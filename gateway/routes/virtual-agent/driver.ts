@@ -8,7 +8,7 @@ import { type PoolRequest, withWait } from '../../upstream/request.ts';
 import { agentEntry, internalRequest, isUnknownId, ownersIn } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import type { Context, IdCall } from './call.ts';
-import { type Location, locate } from './lookup.ts';
+import { type Location, locate, mayFloat } from './lookup.ts';
 import * as messages from './messages.ts';
 import { type Outcome, outcomeOf, refusal, truthfully, withEffects } from './outcome.ts';
 import {
@@ -57,7 +57,11 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   };
   // For the others one key cannot cover all attempts. It would replay the refusal of an agent that the service has left.
   const hasOneKey = given.action === 'register' || given.action === 'patch' || given.action === 'remove';
-  return (hasOneKey && given.kind === 'service' ? context.withKey(run) : run)(withEffects(given.request));
+  const request = withEffects(given.request);
+  if (!hasOneKey || given.kind !== 'service') return run(request);
+  if (given.action !== 'remove' || context.poller.hasLeader()) return context.withKey(run)(request);
+  // A key may have to wait for a leader, which an agent-local instance does not need.
+  return mayFloat(context, given).then((needsKey) => (needsKey ? context.withKey(run) : run)(request));
 }
 
 async function attempt(context: Context, current: () => IdCall, state: RetryState): Promise<Outcome> {
@@ -173,9 +177,9 @@ async function send(context: Context, call: IdCall, plan: Send): Promise<Outcome
   const { last, missed, tried } = await deliverUntilPermitted(context, call, plan.targets);
   for (const node of plan.unavailable)
     if (!tried.has(node)) missed.push({ kind: 'missed', node, applied: 'no' });
-  if (last === undefined || (missed.length > 0 && lacksCallersInstance(last.response)))
+  const response = last && (await confirmed(context, call, last));
+  if (response === undefined || (missed.length > 0 && lacksCallersInstance(response)))
     return unreachable(context, call, missed);
-  const response = await confirmed(context, call, last);
   if (response.status === 200 && call.action !== 'read') await warnOfMissed(context, call, missed);
   plan.warnings.forEach(call.warn);
   return outcomeOf(call.request, response);
@@ -226,7 +230,7 @@ async function deliverUntilPermitted(context: Context, call: IdCall, targets: re
 }
 
 async function deliver(context: Context, { request }: IdCall, target: Target): Promise<Delivery> {
-  const { isLongRunning, sendKeyed, silence } = context;
+  const { isLongRunning, poller, sendKeyed, sendTo, silence } = context;
   const { node, ifSilent } = target;
   // An ejected agent may only be slow, or be back. Unlike the write, a lost ping leaves nothing in doubt.
   if (ifSilent === 'report' && node.circuit.state !== 'closed' && !(await silence.responds(node)))
@@ -234,7 +238,7 @@ async function deliver(context: Context, { request }: IdCall, target: Target): P
   // Only a key makes it safe to give up and retry, and Workers have no subrequests to spare for that.
   const mayRetry = ifSilent === 'retry' && request.requestId !== undefined && isLongRunning;
   try {
-    const pending = sendKeyed(node, request);
+    const pending = (target.isLocal && !poller.hasLeader() ? sendTo : sendKeyed)(node, request);
     const response = await (mayRetry || ifSilent === 'report'
       ? silence.unlessSilent(node, pending)
       : pending);

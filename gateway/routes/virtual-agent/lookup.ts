@@ -116,6 +116,8 @@ interface Findings extends Pick<Local, 'holders' | 'unasked' | 'source'> {
   readonly forbidden?: Forbidden | undefined;
   /** The catalog's instances with this ID that the caller could change, including those outside the pool. */
   readonly listed?: number;
+  /** The catalog has one instance with this ID, and hides none. */
+  readonly isUnique?: boolean;
 }
 
 type Answers = ReadonlyMap<PoolNode, Answer>;
@@ -148,6 +150,13 @@ export async function locate(context: Context, call: IdCall, options: LookupOpti
   const isInDoubt =
     ifNone.kind === 'unknown' && (ifNone.reason === 'unavailable' || ifNone.unasked.length > 0);
   return { kind: 'other-instance', isCertain: !isInDoubt, unasked };
+}
+
+/** False if a server's copy of the catalog has no floating service with the ID. */
+export async function mayFloat(context: Context, call: IdCall): Promise<boolean> {
+  if (context.poller.backend().kind !== 'proconsul' || context.poller.isOutage()) return true;
+  const stale = await readCatalog(context, { ...call, action: 'read' }, '?stale', 0);
+  return stale === undefined || stale.placement !== undefined;
 }
 
 export function holdersOf(location: Location): readonly Holder[] {
@@ -275,6 +284,7 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
     ifNone: { kind: 'absent', evidence: 'catalog', outsider },
     forbidden: isHidden ? { kind: 'forbidden' } : undefined,
     listed: described.filter(({ role }) => role === 'owner' || role === 'assigned').length,
+    isUnique: names.length === 1 && !isFiltered(response),
   };
 }
 
@@ -326,7 +336,16 @@ async function askWithoutServers(
 /** The gateway cannot tell which node an agent is, but the catalog tells whether one that was missed matters. */
 async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | undefined): Promise<Findings> {
   const { clock, poller, pool } = context;
-  const answers = await askAgents(context, call, liveAgents(pool, clock.monotonicMs()), known);
+  const live = liveAgents(pool, clock.monotonicMs());
+  const needsNoHolder = call.kind === 'service' && (call.action === 'remove' || call.action === 'patch');
+  const askCatalog = async () =>
+    poller.isOutage() ? undefined : readCatalog(context, call, poller.hasLeader() ? '' : '?stale', 0);
+  // Without a leader these are retried, and asking every agent each time would use up a Worker's subrequests.
+  const isCatalogFirst = needsNoHolder && !poller.hasLeader() && live.length < pool.nodes().length;
+  const early = isCatalogFirst ? await askCatalog() : undefined;
+  if (early?.placement && early.isUnique) return { ...early, holders: [] };
+
+  const answers = await askAgents(context, call, live, known);
   const holders = holdersAmong(call, answers);
   const ifNone = hasFailure(answers) ? unavailable(context) : verdictOf(answers);
   const findings = { ...NOTHING, source: 'agents', holders, ifNone } as const;
@@ -340,11 +359,8 @@ async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | u
   // With a holder, the catalog can only add a warning.
   if (holders.length > 0 && !(['remove', 'change'].includes(call.action) && poller.hasLeader()))
     return findings;
-  const catalog = poller.isOutage()
-    ? undefined
-    : await readCatalog(context, call, poller.hasLeader() ? '' : '?stale', 0);
+  const catalog = isCatalogFirst ? early : await askCatalog();
   if (catalog === undefined) return { ...findings, ifNone: unavailable(context) };
-  const needsNoHolder = call.kind === 'service' && (call.action === 'remove' || call.action === 'patch');
   if (catalog.placement && holders.length === 0 && needsNoHolder)
     return { ...findings, placement: catalog.placement };
   if ((catalog.listed ?? 0) <= holders.length) return findings;

@@ -72,6 +72,8 @@ export interface Target {
    * shutdown hook cannot wait; or `wait` for the timeout.
    */
   readonly ifSilent: 'retry' | 'report' | 'wait';
+  /** The catalog shows that the ID does not float, so the agent needs no leader. */
+  readonly isLocal?: boolean;
   /** It may not have learned of a placement yet, so its "unknown ID" is not final. */
   readonly mayLag?: boolean;
   /** The cache entry, if the agent turns out to have the ID. */
@@ -167,7 +169,7 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
     ({ node, role }): Target =>
       role === 'assigned'
         ? { node, ifSilent: 'retry', mayLag: call.kind === 'check' && mayLag(location) }
-        : { node, ifSilent: role === 'owner' ? 'report' : 'wait' },
+        : { node, ifSilent: role === 'owner' ? 'report' : 'wait', isLocal: isKnownNotToFloat(location) },
   );
   if (targets.length + deadNodes.length > 0 && !isUnserved(location))
     return { kind: 'remove', targets, deadNodes, warnings };
@@ -239,7 +241,8 @@ function planPatch(call: IdCall, location: Location, view: View): Plan {
 
 function planChange(call: IdCall, location: Location, view: View): Plan {
   const targets = worthTrying(location).map((holder): Target => {
-    return { ...confirming(location, holder), ifSilent: holder.role === 'owner' ? 'report' : 'wait' };
+    const ifSilent = holder.role === 'owner' ? 'report' : 'wait';
+    return { ...confirming(location, holder), ifSilent, isLocal: isKnownNotToFloat(location) };
   });
   return planOwnerCall(call, location, view, targets, unavailableIn(location));
 }

@@ -43,6 +43,8 @@ export interface Situation {
     | 'unlisted';
   /** Servers at their `write limit` respond to catalog writes with 429. */
   readonly servers: 'up' | 'no leader' | 'down' | 'write limit';
+  /** The floating service's agent learns of it at this simulated time. */
+  readonly placedAtMs?: number;
 }
 
 const AGENTS = ['s1', 'c1', 'c2', 'c3'];
@@ -184,7 +186,9 @@ export class ModelCluster implements Transport {
   #serveAgent(name: string, path: string, { method, headers }: UpstreamRequest): UpstreamResponse {
     const isRelayed = headerOf(headers, 'x-proconsul-relay') !== undefined;
     const isUnaware =
-      this.#given.instance === 'other case' || (name === 'c1' && this.#now.holder === 'lagging');
+      this.#given.instance === 'other case' ||
+      (name === 'c1' && this.#now.holder === 'lagging') ||
+      (name === this.#assigned && this.#clock.monotonicMs() < (this.#given.placedAtMs ?? 0));
     const has = this.#holders.has(name) && !isUnaware;
     const checkId = `service:${this.id}`;
     const unknown = textResponse(404, `Unknown ${path.startsWith('check') ? 'check' : 'service'} ID`);
