@@ -3,16 +3,14 @@
 import type { RateLimit } from '../shared/async/token-bucket.ts';
 import { DNS_SETTINGS, type DnsSettings } from '../shared/dns/config.ts';
 import { DurationSyntaxError, parseDurationMs } from '../shared/formats/durations.ts';
+import { parseBool } from '../shared/formats/parse-bool.ts';
 import { fromTree, readTree } from '../shared/model/read-tree.ts';
 
 /** @returns undefined if the text is invalid */
 export type Parse<T> = (text: string) => T | undefined;
 
 export const text = ['', (given: string) => given] as const;
-export const flag = [
-  'be true or false',
-  (given: string) => (/^(true|1)$/.test(given) ? true : /^(false|0)$/.test(given) ? false : undefined),
-] as const;
+export const flag = ['be true or false', parseBool] as const;
 
 export function listOf(isValid: (part: string) => boolean): Parse<readonly string[]> {
   return (given) => (partsOf(given).every(isValid) ? partsOf(given) : undefined);

@@ -137,3 +137,11 @@ test('the help explains every setting', () => {
   const text = describeSettings().replace(/\s+/g, ' ');
   for (const { help } of ALL_SETTINGS) expect(text).toContain(help);
 });
+
+test.each([
+  ['True', true],
+  ['FALSE', false],
+  ['0', false],
+])('a boolean may be written as %s', (GATEWAY_COALESCE, coalesce) => {
+  expect(parseSettings({ ...NODES, GATEWAY_COALESCE })).toMatchObject({ coalesce });
+});

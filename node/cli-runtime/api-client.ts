@@ -27,6 +27,7 @@ import {
   systemText,
   transportError,
 } from '../../shared/formats/go-errors.ts';
+import { parseBool } from '../../shared/formats/parse-bool.ts';
 import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
 import {
   absenceIn,
@@ -38,7 +39,6 @@ import {
 } from '../../shared/model/api/support.ts';
 import { readNamedFile, readPemFile } from '../../shared/node/text-file.ts';
 import type { FlagValue } from '../config/flags.ts';
-import { parseBool } from '../lib/parse-bool.ts';
 import type { CliIo } from './io.ts';
 import { stderrLog } from './stderr-log.ts';
 

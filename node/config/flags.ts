@@ -4,7 +4,7 @@
  */
 
 import { parseDurationNs } from '../../shared/formats/durations.ts';
-import { parseBool } from '../lib/parse-bool.ts';
+import { parseBool } from '../../shared/formats/parse-bool.ts';
 
 export interface FlagSpec {
   readonly name: string;

@@ -2,6 +2,7 @@
 
 import { hash } from 'node:crypto';
 import { MAX_PAIRS, metadataProblem } from '../../shared/catalog/metadata.ts';
+import { parseBool } from '../../shared/formats/parse-bool.ts';
 import { OWNER_KEY } from '../../shared/instances/canonical-definition.ts';
 import {
   BLANK_CHECK,
@@ -19,7 +20,6 @@ import {
   parseTags,
   quotedName,
 } from '../agent/sources/reconciler.ts';
-import { parseBool } from '../lib/parse-bool.ts';
 import {
   ANNOTATION_PREFIX,
   type Endpoint,

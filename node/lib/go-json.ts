@@ -218,7 +218,8 @@ interface Key {
 }
 
 function structReader(schema: StructSchema, outer: string): Reader {
-  const { isApart = false, drops = [] } = schema.notes;
+  const { isApart = false, drops = [], alwaysEmpty = [] } = schema.notes;
+  const mustBeEmpty = new Set(alwaysEmpty.map((name) => name.toLowerCase()));
   const place = isApart ? '' : outer;
   const keys = new Map<string, Key | 'dropped'>();
   if (drops !== 'all') for (const name of drops) keys.set(name.toLowerCase(), 'dropped');
@@ -236,6 +237,9 @@ function structReader(schema: StructSchema, outer: string): Reader {
     return { name, shape: field, reader };
   });
 
+  const isIgnored = (name: string, value: JsonNode): boolean =>
+    drops === 'all' || ((value === '' || value === null) && mustBeEmpty.has(name.toLowerCase()));
+
   const read = (node: JsonNode, state: DecodeState): unknown => {
     if (!isObject(node)) return undefined;
     if (++state.count.objects > MAX_OBJECTS && !state.isLenient)
@@ -244,10 +248,10 @@ function structReader(schema: StructSchema, outer: string): Reader {
     let old: [field: number, value: unknown][] | undefined;
     for (const name in node) {
       const key = keys.get(name) ?? keys.get(name.toLowerCase());
-      if (key === undefined && drops !== 'all' && !state.isLenient)
+      const inner = node[name] as JsonNode;
+      if (key === undefined && !state.isLenient && !isIgnored(name, inner))
         state.failure ??= `json: unknown field ${JSON.stringify(name)}`;
       if (key === undefined || key === 'dropped') continue;
-      const inner = node[name] as JsonNode;
       const value = inner === null && !key.isNullable ? undefined : key.reader.read(inner, state);
       if (!key.isOld) given[key.field] = value;
       else old = [...(old ?? []), [key.field, value]];

@@ -54,7 +54,7 @@ export const Node = struct(
     Locality: optional(Locality),
     ...INDEXES,
   },
-  { name: 'Node' },
+  { name: 'Node', alwaysEmpty: ['Partition', 'PeerName'] },
 );
 export type Node = Static<typeof Node>;
 
@@ -157,7 +157,7 @@ export const ServiceProxy = struct(
             Config: optional(mapOf(anything(), 'Proxy settings for this upstream.')),
             MeshGateway,
           },
-          MESH,
+          { ...MESH, drops: ['CentrallyConfigured'] },
         ),
         'The services to which the proxy forwards outbound connections.',
       ),
@@ -222,7 +222,11 @@ const service = {
   PeerName: text('Always empty, because peering is not supported.', SINCE_1_16),
 };
 
-export const Service = struct('One service instance.', { ...service, ...INDEXES }, { name: 'Service' });
+export const Service = struct(
+  'One service instance.',
+  { ...service, ...INDEXES },
+  { name: 'Service', alwaysEmpty: ['PeerName'] },
+);
 export type Service = Static<typeof Service>;
 
 /** A service with default values, used as a base for others. */
@@ -265,7 +269,7 @@ export const ServiceNode = struct(
     ServiceLocality: orNull(Locality),
     ...INDEXES,
   },
-  { name: 'ServiceNode' },
+  { name: 'ServiceNode', alwaysEmpty: ['PeerName'] },
 );
 export type ServiceNode = Static<typeof ServiceNode>;
 
@@ -296,7 +300,7 @@ export const HealthCheckDefinition = struct(
     H2PingUseTLS: optional(bool('Sends the HTTP/2 ping over TLS.')),
     ScriptArgs: optional(listOf(text(), 'The command and its arguments.')),
     DockerContainerID: optional(text('The container in which to run the command.')),
-    Shell: optional(text('The shell that runs the command in the container.')),
+    Shell: optional(text('Has no effect: the command runs without a shell.')),
     GRPC: optional(text('The `host:port` or `host:port/service` of a gRPC health service.')),
     GRPCUseTLS: optional(bool('Calls the gRPC health service over TLS.')),
     AliasNode: optional(text('The node whose health the check mirrors, or on which `AliasService` runs.')),
@@ -330,7 +334,7 @@ const check = {
 export const HealthCheck = struct(
   'A check and its last result.',
   { ...check, ...INDEXES },
-  { name: 'HealthCheck' },
+  { name: 'HealthCheck', alwaysEmpty: ['PeerName'] },
 );
 export type HealthCheck = Static<typeof HealthCheck>;
 
@@ -460,7 +464,7 @@ const deregistration = {
 export const CatalogDeregistration = struct(
   'Deregisters the service if given, otherwise the check if given, otherwise the node.',
   { ...deregistration, Token: bodyToken },
-  { name: 'CatalogDeregistration', drops: ['Address'] },
+  { name: 'CatalogDeregistration', drops: ['Address'], alwaysEmpty: ['PeerName'] },
 );
 
 export const DeregisterRequest = struct('', {

@@ -38,7 +38,9 @@ const configuration = {
     '`LeafCertTTL` (`1h` to `8760h`, default `72h`), `RootCertTTL` (default `87600h`), `PrivateKeyType` (`ec` or `rsa`) and `PrivateKeyBits`. `PrivateKey` and `RootCert` are rejected; other keys have no effect.',
   ),
   State: orNull(mapOf(text(), 'Read-only.')),
-  ForceWithoutCrossSigning: bool('Rotates the root without cross-signing it with the previous one.'),
+  ForceWithoutCrossSigning: bool('Rotates the root without cross-signing it with the previous one.', {
+    old: ['force_without_cross_signing'],
+  }),
 };
 export const CaConfiguration = struct(
   'The CA configuration.',

@@ -45,17 +45,19 @@ const check = {
   Method: optional(text('GET if not given.')),
   Header: optional(mapOf(listOf(text()), probe.Header.doc)),
   Body: optional(text(probe.Body.doc)),
-  DisableRedirects: optional(bool('Does not follow HTTP redirects.')),
+  DisableRedirects: optional(bool('Does not follow HTTP redirects.', { old: ['disable_redirects'] })),
   PassingStatusCodes: optional(listOf(int(), probe.PassingStatusCodes.doc)),
   TLSSkipVerify: optional(bool(probe.TLSSkipVerify.doc, { old: ['tls_skip_verify', 'tlsskipverify'] })),
-  TLSServerName: optional(text(probe.TLSServerName.doc)),
+  TLSServerName: optional(text(probe.TLSServerName.doc, { old: ['tls_server_name'] })),
   TCP: optional(text('`host:port`.')),
-  TCPUseTLS: optional(bool(probe.TCPUseTLS.doc, { file: 'tcp_use_tls' })),
+  TCPUseTLS: optional(bool(probe.TCPUseTLS.doc, { file: 'tcp_use_tls', old: ['tcp_use_tls'] })),
   UDP: optional(text('`host:port`.')),
   GRPC: optional(text('`host:port` or `host:port/service`.')),
-  GRPCUseTLS: optional(bool(probe.GRPCUseTLS.doc)),
+  GRPCUseTLS: optional(bool(probe.GRPCUseTLS.doc, { old: ['grpc_use_tls'] })),
   H2PING: optional(text('`host:port`.', { file: 'h2ping' })),
-  H2PingUseTLS: optional(bool(probe.H2PingUseTLS.doc, { file: 'h2ping_use_tls', default: true })),
+  H2PingUseTLS: optional(
+    bool(probe.H2PingUseTLS.doc, { file: 'h2ping_use_tls', old: ['h2ping_use_tls'], default: true }),
+  ),
   OSService: optional(text('Name of a systemd unit.', { file: 'os_service' })),
   ScriptArgs: optional(
     listOf(text(), 'The command and its arguments.', { old: ['Args', 'script_args', 'scriptargs'] }),
@@ -111,7 +113,7 @@ export const CheckDefinition = struct(
     ServiceID: serviceId,
     ...check,
   },
-  { name: 'ServiceCheckRegistration', isApart: true },
+  { name: 'ServiceCheckRegistration', isApart: true, drops: ['ProxyHTTP', 'ProxyGRPC'] },
 );
 export type CheckDefinition = Static<typeof CheckDefinition>;
 

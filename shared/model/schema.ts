@@ -57,6 +57,11 @@ export interface Annotations {
   /** For objects in JSON bodies: extra fields to accept and ignore, or 'all' for any unknown field. */
   readonly drops?: readonly string[] | 'all';
   /**
+   * For objects: text fields of Consul's partitions and peering, which have no value here. Filters select them as '', and
+   * JSON bodies may contain them only empty.
+   */
+  readonly alwaysEmpty?: readonly string[];
+  /**
    * For objects in JSON bodies: the Go type has its own decoder, so errors abort decoding and have paths
    * relative to this object.
    */

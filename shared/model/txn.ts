@@ -86,13 +86,19 @@ export const TxnOperation = struct(
           Index: uint64('The expected `ModifyIndex`, for `cas`, `check-index` and `delete-cas`.'),
           Session: text('The session ID, for `lock`, `unlock` and `check-session`.'),
         },
-        { drops: ['Namespace'] },
+        { drops: ['Namespace'], alwaysEmpty: ['Partition'] },
       ),
     ),
     Node: optional(
       struct('An operation on a node.', {
         Verb: catalogVerb,
-        Node: required(struct('The node.', { ...node, CreateIndex, ModifyIndex: expectedIndex })),
+        Node: required(
+          struct(
+            'The node.',
+            { ...node, CreateIndex, ModifyIndex: expectedIndex },
+            { alwaysEmpty: ['Partition', 'PeerName'] },
+          ),
+        ),
       }),
     ),
     Service: optional(

@@ -8,7 +8,7 @@ const { ID, Node: name, Address, TaggedAddresses, Meta } = Node.fields;
 export const NodeInfo = struct(
   'A node with its services and checks.',
   { ID, Node: name, Address, TaggedAddresses, Meta, Services: listOf(Service), Checks: listOf(HealthCheck) },
-  { name: 'UiNode' },
+  { name: 'UiNode', alwaysEmpty: ['Partition', 'PeerName'] },
 );
 export type NodeInfo = Static<typeof NodeInfo>;
 

@@ -192,10 +192,15 @@ async function bootstrap(request: HttpRequest): Promise<Reply> {
   return jsonReply({ ID: token.SecretID, ...token }, request.isPretty);
 }
 
+/** Clients in Go and .NET write an unset time as the start of year 1. */
+const ZERO_TIME_MS = Date.parse('0001-01-01T00:00:00Z');
+
 async function tokenIn(request: HttpRequest): Promise<AclTokenRequest> {
   const token = await bodyOf(request, AclTokenRequest, 'Token');
   const { ExpirationTime: end } = token;
-  if (end === '' || parseRfc3339(end) !== undefined) return token;
+  if (end === '') return token;
+  const endMs = parseRfc3339(end);
+  if (endMs !== undefined) return endMs === ZERO_TIME_MS ? { ...token, ExpirationTime: '' } : token;
   const quoted = JSON.stringify(end);
   throw badRequest(
     `Token decoding failed: parsing time ${quoted} as "2006-01-02T15:04:05Z07:00": cannot parse ${quoted} as "2006"`,

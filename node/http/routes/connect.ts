@@ -4,8 +4,8 @@
  */
 
 import { badRequest, refused } from '../../../shared/errors.ts';
+import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { AuthorizeRequest, CaConfigurationUpdate } from '../../../shared/model/connect.ts';
-import { parseBool } from '../../lib/parse-bool.ts';
 import { leafQuery, readRoots } from '../../rpc/connect-certificates.ts';
 import {
   connectCaConfiguration,

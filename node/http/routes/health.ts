@@ -1,7 +1,7 @@
 /** `/v1/health/*`. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { parseBool } from '../../lib/parse-bool.ts';
+import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import {
   healthChecksInState,
   healthNodeChecks,

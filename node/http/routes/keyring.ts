@@ -1,9 +1,9 @@
 /** `/v1/operator/keyring`: the gossip keys of all pools. */
 
 import { badRequest } from '../../../shared/errors.ts';
+import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { KeyringEntry, KeyringRequest } from '../../../shared/model/agent.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
-import { parseBool } from '../../lib/parse-bool.ts';
 import type { KeyringArgs, KeyringResult } from '../../rpc/endpoints.ts';
 import { sortedByKey } from '../agent-json.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';

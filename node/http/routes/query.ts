@@ -2,10 +2,10 @@
 
 import { ConsulError, refused } from '../../../shared/errors.ts';
 import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
+import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
 import { entryAsStored } from '../../lib/as-stored.ts';
 import { emptyJson } from '../../lib/go-json.ts';
-import { parseBool } from '../../lib/parse-bool.ts';
 import type { ExecutedQuery } from '../../prepared-query/execution.ts';
 import { executeQuery } from '../../prepared-query/execution.ts';
 import type { JsonReply, ReadMeta } from '../../rpc/backend.ts';

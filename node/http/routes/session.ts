@@ -1,6 +1,8 @@
 /** `/v1/session/*`. */
 
 import { notFound } from '../../../shared/errors.ts';
+import { parseDurationNs } from '../../../shared/formats/durations.ts';
+import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import { SessionRequest } from '../../../shared/model/session.ts';
 import { emptyJson } from '../../lib/go-json.ts';
 import {
@@ -52,20 +54,27 @@ async function create(request: HttpRequest): Promise<Reply> {
     LockDelay: lockDelay(given.LockDelay),
     ...effectiveChecks(NodeChecks, Checks),
   };
-  return jsonReply({ ID: await write(request, sessionCreate, args) }, request.isPretty);
+  const ID = await write(request, sessionCreate, args);
+  const hasCheck = args.NodeChecks.length > 0 || (given.ServiceChecks ?? []).length > 0;
+  const isEndless = Checks === null && !isFloating && !hasCheck && parseDurationNs(given.TTL || '0') === 0;
+  return jsonReply({ ID }, request.isPretty, warningHeaders(isEndless ? [ENDLESS] : []));
 }
+
+const ENDLESS =
+  'With "Checks": null and no TTL, this session and its locks outlive a failure of its node. Omit Checks, or set a TTL.';
 
 const DEFAULT_CHECKS = ['serfHealth'];
 
-/** Reconciles the deprecated `Checks` with `NodeChecks`. */
+/** Reconciles the deprecated `Checks` with `NodeChecks`. A null `Checks` removes only the default check. */
 function effectiveChecks(
-  NodeChecks: string[] | null = DEFAULT_CHECKS,
+  given: string[] | null | undefined,
   Checks: string[] | null = DEFAULT_CHECKS,
 ): { NodeChecks: string[]; Checks?: string[] } {
+  const NodeChecks = given === undefined && Checks !== null ? DEFAULT_CHECKS : (given ?? []);
   if (Checks?.length === 0) return { NodeChecks: [] };
   const isDefault = Checks?.length === 1 && Checks[0] === DEFAULT_CHECKS[0];
-  const isDropped = Checks === null || isDefault || NodeChecks === null || NodeChecks.length === 0;
-  return { NodeChecks: NodeChecks ?? [], ...(!isDropped && { Checks }) };
+  const isDropped = Checks === null || isDefault || NodeChecks.length === 0;
+  return { NodeChecks, ...(!isDropped && { Checks }) };
 }
 
 const SECOND_NS = 1e9;

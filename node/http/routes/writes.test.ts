@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { refused } from '../../../shared/errors.ts';
 import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
@@ -139,6 +139,8 @@ describe('session', () => {
     ['{"Checks":["b"]}', { Checks: ['b'] }],
     ['{"Checks":["b"],"NodeChecks":[]}', { NodeChecks: [] }],
     ['{"Checks":null,"NodeChecks":null}', { NodeChecks: [] }],
+    ['{"Checks":null}', { NodeChecks: [] }],
+    ['{"Checks":null,"NodeChecks":["serfHealth"]}', {}],
     // An empty node name is forwarded for the servers to reject.
     ['{"Node":""}', { Node: '' }],
     ['{"Node":null}', {}],
@@ -162,6 +164,18 @@ describe('session', () => {
       status: 400,
       text: `Request decode failed: ${message}`,
     });
+  });
+
+  test.each([
+    ['{"Checks":null}', true],
+    ['{"Checks":null,"TTL":"0s"}', true],
+    ['{"Checks":null,"TTL":"10s"}', false],
+    ['{"Checks":null,"NodeChecks":["a"]}', false],
+    ['{"Checks":null,"ServiceChecks":[{"ID":"a"}]}', false],
+    ['{"Checks":[]}', false],
+  ])('create %s warns that nothing ends the session: %s', async (body, isWarned) => {
+    const { headers } = await put('/v1/session/create', body);
+    expect(/outlive a failure/.test(headers['x-proconsul-warning'] ?? '')).toBe(isWarned);
   });
 
   test('destroy and renew', async () => {
@@ -255,4 +269,25 @@ test.each([
 ])('%s %s while access control is off', async (method, path, status) => {
   const text = status === 401 ? 'ACL support disabled' : `method ${method} not allowed`;
   expect(await send(server, method, path)).toMatchObject({ status, text });
+});
+
+test.each([
+  ['0001-01-01T00:00:00Z', ''],
+  ['0001-01-01T00:00:00+00:00', ''],
+  ['2030-01-01T00:00:00Z', '2030-01-01T00:00:00Z'],
+])("a token's expiration time %s is passed on as %j", async (given, ExpirationTime) => {
+  const secured = await startTestServer({ acl: { ...DEFAULT_HTTP_CONFIG.acl, enabled: true } });
+  onTestFinished(() => secured.server.close());
+  secured.backend.stub('ACL.TokenSet', () => ({}));
+  await send(secured, 'PUT', '/v1/acl/token', { body: JSON.stringify({ ExpirationTime: given }) });
+  expect(secured.backend.lastCall().args.token).toMatchObject({ ExpirationTime });
+});
+
+test.each([
+  ['/v1/catalog/deregister', { Node: 'a', PeerName: 'other' }, 'PeerName'],
+  ['/v1/txn', [{ KV: { Verb: 'set', Key: 'a', Partition: 'other' } }], 'Partition'],
+  ['/v1/txn', [{ Node: { Verb: 'delete', Node: { Node: 'a', peername: 'other' } } }], 'peername'],
+])('%s refuses a peer or partition that it cannot honour (%#)', async (path, body, field) => {
+  const { status, text } = await put(path, JSON.stringify(body));
+  expect([status, text]).toEqual([400, expect.stringContaining(`unknown field "${field}"`)]);
 });

@@ -226,3 +226,12 @@ it('aborts a filter that exceeds the time limit', () => {
   seconds = 0;
   expect(runToCompletion(filterInSteps(HealthCheck, 'Node == n', nodes(4), clock))).toHaveLength(4);
 });
+
+it.each(['Node.PeerName', 'Node.Partition', 'Service.PeerName', 'Checks.PeerName'])(
+  '%s is empty in every entry',
+  (selector) => {
+    const entry = { Node: {}, Service: {}, Checks: [{}] };
+    const matches = (value) => compileFilter(HealthEntry, `${selector} == "${value}"`)(entry);
+    expect([matches(''), matches('other')]).toEqual([true, false]);
+  },
+);

@@ -3,9 +3,9 @@
 import { type Clock, realEnv } from '../../../shared/env.ts';
 import { refused } from '../../../shared/errors.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
-import { isList, isMap, isStruct, type Schema } from '../../../shared/model/schema.ts';
+import { parseBool } from '../../../shared/formats/parse-bool.ts';
+import { isList, isMap, isStruct, type Schema, text } from '../../../shared/model/schema.ts';
 import type { Sliceable } from '../lazy-list.ts';
-import { parseBool } from '../parse-bool.ts';
 import { mapInChunks, runToCompletion, type Steps } from '../steps.ts';
 import { type Expression, FilterSyntaxError, type Match, type Operator, parseFilter } from './parser.ts';
 import { compilePattern, MAX_PATTERN_COST, PatternError } from './pattern.ts';
@@ -129,7 +129,8 @@ function testAt(schema: Schema, [part, ...rest]: readonly string[], match: Match
     };
   }
   const fields = isStruct(schema) && !HIDDEN.includes(part) ? schema.fields : {};
-  const field = Object.hasOwn(fields, part) ? fields[part] : undefined;
+  const absent = schema.notes.alwaysEmpty?.includes(part) ? text() : undefined;
+  const field = Object.hasOwn(fields, part) ? fields[part] : absent;
   if (field === undefined) {
     const known = match.selector.slice(0, match.selector.length - rest.length);
     throw new InvalidExpression(`Selector "${known.join('.')}" is not valid`);

@@ -3,9 +3,9 @@
 import { metadataProblem } from '../../../../shared/catalog/metadata.ts';
 import { parseDurationNs } from '../../../../shared/formats/durations.ts';
 import { joinHostPort } from '../../../../shared/formats/go-errors.ts';
+import { parseBool } from '../../../../shared/formats/parse-bool.ts';
 import { parseStatusCodes, withStatusCodes } from '../../../../shared/instances/status-codes.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
-import { parseBool } from '../../../lib/parse-bool.ts';
 import { type Container, LABEL_PREFIX } from './container.ts';
 
 const DEFAULT_INTERVAL_NS = 10e9;

@@ -2,8 +2,8 @@
 
 import { posix } from 'node:path';
 import type { Query } from '../../../../shared/client/transport.ts';
+import { parseBool } from '../../../../shared/formats/parse-bool.ts';
 import { UNSET_DEFINITION } from '../../../../shared/model/catalog.ts';
-import { parseBool } from '../../../lib/parse-bool.ts';
 
 /** The type-specific parameters and the common filter. */
 export interface WatchParameters {
