@@ -22,3 +22,10 @@ test('after a reload, DebugConfig shows only the changes that have taken effect'
     NodeName: DEFAULT_CONFIG.nodeName,
   });
 });
+
+test('DebugConfig has the Prometheus retention time where Netdata reads it', () => {
+  expect(debugConfig(DEFAULT_CONFIG, 'id').Telemetry).toMatchObject({
+    PrometheusOpts: { Expiration: '0s' },
+    PrometheusRetentionTime: '0s',
+  });
+});

@@ -47,7 +47,7 @@ export function runtimeStats(): Readonly<Record<string, string>> {
 
 /** The settings that tools read from `DebugConfig`; secrets are hidden. */
 export function debugConfig(config: Config, nodeId: string): Record<string, unknown> {
-  const { UIConfig, ...named } = namedSettings(config);
+  const { Telemetry, UIConfig, ...named } = namedSettings(config);
   const { bindAddress, advertiseAddress, advertiseAddressWan, serfLanBind, serfWanBind, ports } = config;
   const tcp = (address: string, port: number) => listening('tcp', [address], port)[0] ?? '';
   return {
@@ -70,6 +70,10 @@ export function debugConfig(config: Config, nodeId: string): Record<string, unkn
     SerfAdvertiseAddrWAN: tcp(advertiseAddressWan, ports.serfWan),
     SerfBindAddrLAN: tcp(serfLanBind, ports.serfLan),
     SerfBindAddrWAN: tcp(serfWanBind, ports.serfWan),
+    Telemetry: {
+      ...(isTree(Telemetry) && Telemetry),
+      PrometheusOpts: { Expiration: formatDurationMs(config.telemetry.prometheusRetentionMs) },
+    },
     UIConfig: { ...(isTree(UIConfig) && UIConfig), Enabled: config.uiEnabled },
     Version: CONSUL_API_VERSION,
     VersionPrerelease: '',

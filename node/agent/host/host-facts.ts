@@ -46,6 +46,7 @@ async function systemFacts(clock: Clock): Promise<Record<string, unknown>> {
     kernelArch: os.machine(),
     virtualizationSystem: '',
     virtualizationRole: '',
+    hostId: bootId.trim(),
     hostid: bootId.trim(),
   };
 }

@@ -10,34 +10,36 @@ const MEMORY_LINES: readonly (readonly [key: string, line: string])[] = [
   ['laundry', ''],
   ['buffers', 'Buffers'],
   ['cached', 'Cached'],
-  ['writeback', 'Writeback'],
+  ['writeBack', 'Writeback'],
   ['dirty', 'Dirty'],
-  ['writebacktmp', 'WritebackTmp'],
+  ['writeBackTmp', 'WritebackTmp'],
   ['shared', 'Shmem'],
   ['slab', 'Slab'],
   ['sreclaimable', 'SReclaimable'],
   ['sunreclaim', 'SUnreclaim'],
-  ['pagetables', 'PageTables'],
-  ['swapcached', 'SwapCached'],
-  ['commitlimit', 'CommitLimit'],
-  ['committedas', 'Committed_AS'],
-  ['hightotal', 'HighTotal'],
-  ['highfree', 'HighFree'],
-  ['lowtotal', 'LowTotal'],
-  ['lowfree', 'LowFree'],
-  ['swaptotal', 'SwapTotal'],
-  ['swapfree', 'SwapFree'],
+  ['pageTables', 'PageTables'],
+  ['swapCached', 'SwapCached'],
+  ['commitLimit', 'CommitLimit'],
+  ['committedAS', 'Committed_AS'],
+  ['highTotal', 'HighTotal'],
+  ['highFree', 'HighFree'],
+  ['lowTotal', 'LowTotal'],
+  ['lowFree', 'LowFree'],
+  ['swapTotal', 'SwapTotal'],
+  ['swapFree', 'SwapFree'],
   ['mapped', 'Mapped'],
-  ['vmalloctotal', 'VmallocTotal'],
-  ['vmallocused', 'VmallocUsed'],
-  ['vmallocchunk', 'VmallocChunk'],
-  ['hugepagestotal', 'HugePages_Total'],
-  ['hugepagesfree', 'HugePages_Free'],
-  ['hugepagesize', 'Hugepagesize'],
+  ['vmallocTotal', 'VmallocTotal'],
+  ['vmallocUsed', 'VmallocUsed'],
+  ['vmallocChunk', 'VmallocChunk'],
+  ['hugePagesTotal', 'HugePages_Total'],
+  ['hugePagesFree', 'HugePages_Free'],
+  ['hugePagesRsvd', 'HugePages_Rsvd'],
+  ['hugePagesSurp', 'HugePages_Surp'],
+  ['hugePageSize', 'Hugepagesize'],
 ];
 
 /**
- * Returns sizes in bytes, and page counts for `hugepages…`.
+ * Returns sizes in bytes, and page counts for `hugePages…`.
  *
  * @param meminfo the contents of `/proc/meminfo`, or '' if unavailable, which makes its fields 0
  * @param measured fallback totals from the runtime, in bytes
@@ -62,6 +64,8 @@ export function memoryFacts(
     usedPercent: total === 0 ? 0 : (used / total) * 100,
     free,
     ...Object.fromEntries(MEMORY_LINES.map(([key, line]) => [key, amount(line)])),
+    // Consul 1.8 has the same keys in lower case.
+    ...Object.fromEntries(MEMORY_LINES.map(([key, line]) => [key.toLowerCase(), amount(line)])),
   };
 }
 
