@@ -95,3 +95,13 @@ test.each([
   const errors = attempts.map((fields) => Object.assign(new Error(), fields));
   expect(isConnectionRefused(new AggregateError(errors))).toBe(isRefused);
 });
+
+test.runIf(process.platform === 'linux')(
+  'a check of [::] reaches a listener that has only IPv4',
+  async () => {
+    const listener = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    await once(listener, 'listening');
+    onTestFinished(() => void listener.close());
+    expect(await probe({ TCP: `[::]:${listener.address().port}` }, [])).toMatchObject({ status: 'passing' });
+  },
+);

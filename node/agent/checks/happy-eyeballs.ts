@@ -20,6 +20,8 @@ export async function connectToAny(
   // The hint avoids useless AAAA queries, but drops `::1` on a machine without another IPv6 address.
   const hints = isLocalAddress(options.host) ? 0 : dns.ADDRCONFIG;
   const addresses = interleaved(await lookUp(options.host, hints, clock, signal));
+  // Servers report `::` as their address even if they listen only on IPv4.
+  if (options.host === '::') addresses.push('0.0.0.0');
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const attempts: Socket[] = [];

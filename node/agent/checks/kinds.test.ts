@@ -67,7 +67,7 @@ describe.runIf(isPosix)('checks that run a host program', () => {
     expect(await run({ OSService: 'db.service' })).toEqual({ status: 'critical', output: 'inactive\n' });
   });
 
-  it('runs a command in a Docker container, through a shell if one is set', async () => {
+  it('runs a command in a Docker container, which need not have the shell that the check names', async () => {
     // Like Docker's CLI, this exits with 1 for its own errors.
     program(
       'docker',
@@ -82,7 +82,7 @@ describe.runIf(isPosix)('checks that run a host program', () => {
     const check = { DockerContainerID: 'c1', ScriptArgs: ['sh', '-c', 'echo "two  words"; exit 1'] };
     const warning = { status: 'warning', output: 'two  words\n' };
     expect(await run(check)).toEqual(warning);
-    expect(await run({ ...check, Shell: '/bin/sh' })).toEqual(warning);
+    expect(await run({ ...check, Shell: '/bin/missing' })).toEqual(warning);
     for (const DockerContainerID of ['gone', 'stopped', 'restarted'])
       expect(await run({ ...check, DockerContainerID })).toMatchObject({ status: 'critical' });
   });

@@ -69,10 +69,8 @@ const KINDS: Readonly<Record<CheckKind, Kind>> = {
   },
   alias: {},
   docker: {
-    probe: ({ DockerContainerID: container = '', ScriptArgs = [], Shell }, settings) => {
-      const shell = Shell ? [Shell, '-c', '"$0" "$@"'] : [];
-      return dockerCheck(container, { ...settings, args: [...shell, ...ScriptArgs] });
-    },
+    probe: ({ DockerContainerID: container = '', ScriptArgs: args = [] }, settings) =>
+      dockerCheck(container, { ...settings, args }),
   },
   script: {
     probe: ({ ScriptArgs: args = [] }, settings) => scriptCheck({ ...settings, args }),
