@@ -62,15 +62,29 @@ describe.each([
   test.each([
     ['connection_refused', 200],
     ['rate_limited', 200],
+    ['destination_not_found', 200],
     ['connection_terminated', 502],
     ['a_future_code', 502],
   ])('a write without a key that fails with %s gets %i', async (code, status) => {
-    const { app } = open(createGateway, [LEADER, member('c1', '10.0.0.2')], (host, path) => {
-      if (!path.startsWith('/v1/kv/')) return new Response('', { status: 404 });
-      if (host === '10.0.0.1') throw new Error(`ProxyError: ${code}`);
-      return Response.json(true);
-    });
-    expect((await app.request('/v1/kv/a', { method: 'PUT', body: 'x' })).status).toBe(status);
+    for (const isThrown of [true, false]) {
+      const { app } = open(createGateway, [LEADER, member('c1', '10.0.0.2')], (host, path) => {
+        if (!path.startsWith('/v1/kv/')) return new Response('', { status: 404 });
+        if (host !== '10.0.0.1') return Response.json(true);
+        if (isThrown) throw new Error(`ProxyError: ${code}`);
+        return new Response(`ProxyError: ${code}`, { status: 500 });
+      });
+      expect((await app.request('/v1/kv/a', { method: 'PUT', body: 'x' })).status).toBe(status);
+    }
+  });
+
+  test("an agent's own 500 is passed on", async () => {
+    const { app } = open(createGateway, [LEADER], (_, path) =>
+      path.startsWith('/v1/kv/')
+        ? new Response('invalid session', { status: 500 })
+        : new Response('', { status: 404 }),
+    );
+    const response = await app.request('/v1/kv/a', { method: 'PUT', body: 'x' });
+    expect([response.status, await response.text()]).toEqual([500, 'invalid session']);
   });
 
   test('a response that breaks off leaves the outcome unknown, whatever the error says', async () => {

@@ -1,10 +1,14 @@
 /** The transport over `fetch`: Cloudflare Workers and other Web runtimes. */
 
 import type { Clock } from '../../shared/env.ts';
-import { unsentByBinding } from '../../shared/http/binding-errors.ts';
-import { collect } from '../../shared/http/body.ts';
+import { BINDING_ERROR, unsentByBinding } from '../../shared/http/binding-errors.ts';
+import { type Body, collect } from '../../shared/http/body.ts';
 import { EMPTY, type RequestBody, toHeaders, type UpstreamResponse } from '../http/message.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
+
+/** Agents set it on every response, except for Consul before 1.9. */
+const AGENT_HEADER = 'x-consul-default-acl-policy';
+const MAX_BINDING_ERROR_BYTES = 1024;
 
 export interface FetchTransportOptions {
   /** Maximum size of a buffered response. */
@@ -33,7 +37,16 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
           await response.body?.cancel();
           throw new Error(`status ${response.status} from a proxy in front of the agent`);
         }
-        const body = response.body ?? EMPTY;
+        let body: Body = response.body ?? EMPTY;
+        // Under `wrangler dev`, a binding responds with the error that it would otherwise throw.
+        if (response.status === 500 && !response.headers.has(AGENT_HEADER)) {
+          body = await collect(body, MAX_BINDING_ERROR_BYTES);
+          const text = body instanceof Uint8Array ? new TextDecoder().decode(body) : '';
+          if (text.startsWith(BINDING_ERROR)) {
+            response = undefined;
+            throw new Error(text.trim());
+          }
+        }
         const shouldBuffer = request.delivery === 'whole';
         return {
           status: response.status,
@@ -135,7 +148,7 @@ function headersOf({ headers }: Response): string[] {
 
 /** Cloudflare's edge and tunnels report an unreachable origin with a response of their own. */
 function isEdgeError({ status, headers }: Response): boolean {
-  return (status >= 520 && status <= 530) || (status === 502 && !headers.has('x-consul-default-acl-policy'));
+  return (status >= 520 && status <= 530) || (status === 502 && !headers.has(AGENT_HEADER));
 }
 
 function classify(error: unknown, hasResponse: boolean): UpstreamError {

@@ -5,6 +5,7 @@ const UNSENT: ReadonlyMap<string, string> = new Map([
   ['connection_refused', 'Check that the agent runs, and listens on this address.'],
   ['connection_timeout', "Check the firewall between cloudflared's machine and the agent."],
   ['destination_unavailable', 'Check that cloudflared runs.'],
+  ['destination_not_found', 'Check that cloudflared runs, and that the binding names its tunnel.'],
   ['destination_ip_prohibited', "Check the binding's routes."],
   ['destination_ip_unroutable', "Check the binding's routes."],
   ['dns_error', 'Check the host name, and that cloudflared 2025.7.0 or later connects over QUIC.'],
