@@ -513,6 +513,28 @@ describe('doctor', () => {
     ]);
   });
 
+  test('an accepted finding is printed, but only the others set the exit status', async () => {
+    const target = await start(server('n1', { disk: { usedPercent: 95 } }));
+    const plain = await runCli(['doctor'], target);
+    expect(await runCli(['doctor', '-accept=disk-full'], target)).toEqual({ ...plain, code: 0 });
+    expect(await runCli(['doctor', '-accept=readable-tokens'], target)).toEqual({ ...plain, code: 1 });
+    expect(await runCli(['doctor', '-accept=disk-ful'], target)).toMatchObject({
+      code: 1,
+      out: '',
+      err: expect.stringContaining('Unknown finding in -accept: "disk-ful"'),
+    });
+  });
+
+  test('through a gateway, does not advise running it through that gateway', async () => {
+    const target = await start(server('n1'), [], {
+      'GET /ready': { headers: { 'x-proconsul-time': String(clock.nowMs()) } },
+      'GET /v1/internal/proconsul/conditions': { body: [{ Kind: 'unreported', Gateway: 'worker' }] },
+    });
+    const { out } = await runCli(['doctor'], target);
+    expect(out).toMatch(/^Not checked: .*"worker".*normal for a Worker/m);
+    expect(out).not.toContain('through it');
+  });
+
   test('sends no API request through a gateway that rejects all certificates, and reads its clock', async () => {
     const headers = {
       'x-proconsul-time': String(clock.nowMs() + 48.5 * 3_600_000),

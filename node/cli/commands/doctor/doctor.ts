@@ -11,7 +11,7 @@ import type { CliIo } from '../../../cli-runtime/io.ts';
 import { isPoolRestricted } from '../../../lib/restricted-pool.ts';
 import { importerState } from '../../../migration/importer-state.ts';
 import { CLIENT_FLAGS } from '../../client-command.ts';
-import { bool, command as defineCommand, text } from '../../command.ts';
+import { bool, command as defineCommand, list, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
 import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
@@ -76,6 +76,9 @@ export const command = defineCommand({
 
       $ proconsul doctor -http-addr=https://10.0.0.1:8501 -token-file=management.token`,
   flags: {
+    accept: list(
+      'Name of a finding that is still printed, but does not change the exit status. Can be repeated.',
+    ),
     format: text('Output format: "pretty" or "json".', 'pretty'),
     load: bool(
       'Lists the busiest tokens and addresses and the largest key prefixes, even if nothing is overloaded.',
@@ -84,10 +87,12 @@ export const command = defineCommand({
   },
   maxArgs: 0,
   async run({ flags, io, isGiven }) {
-    const { format, load: wantsLoad, ...clientFlags } = flags;
+    const { accept, format, load: wantsLoad, ...clientFlags } = flags;
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
+    const unknown = accept.find((name) => ![...FINDINGS, ...WARNINGS].some((kind) => kind.name === name));
+    if (unknown !== undefined) throw new Error(`Unknown finding in -accept: ${JSON.stringify(unknown)}`);
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
-    return diagnose(await createApiClient(given, io), io, format, wantsLoad);
+    return diagnose(await createApiClient(given, io), io, format, wantsLoad, accept);
   },
 });
 
@@ -97,6 +102,7 @@ export async function diagnose(
   io: CliIo,
   format: 'pretty' | 'json',
   wantsLoad: boolean,
+  accepted: readonly string[] = [],
 ): Promise<number> {
   const gateway = await readQueriedGateway(client, io.clock);
   const { facts, unseen } =
@@ -109,7 +115,7 @@ export async function diagnose(
   const isHealthy = findings.length === 0;
   const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
   const load = wantsLoad || isLoaded ? facts.load : undefined;
-  unseen.push(...unexamined(facts));
+  unseen.push(...unexamined({ ...facts, gatewayClock: gateway?.clock }));
   if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
   const backup = backupStatus(facts);
   if (backup?.kind === 'unknown') unseen.push(`backups (${backup.reason})`);
@@ -130,7 +136,7 @@ export async function diagnose(
       ),
     );
   else io.out(report(findings, warnings, unseen, facts) + (load === undefined ? '' : loadReport(load)));
-  return isHealthy ? 0 : 1;
+  return findings.every(({ Name }) => accepted.includes(Name)) ? 0 : 1;
 }
 
 function findingsOf(kinds: readonly FindingKind[], facts: ClusterFacts): Finding[] {

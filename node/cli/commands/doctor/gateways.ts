@@ -13,6 +13,9 @@ import type { ClockFacts, ClusterFacts } from './facts.ts';
 import { reported } from './finding.ts';
 
 const TIMEOUT_MS = 5000;
+/** A gateway does not tell its name, so the one that is queried may be among those without a report. */
+const UNREPORTED =
+  'the leader has no report from it, which is normal for a Worker; the clock of the queried gateway was read';
 
 export const GATEWAY_MISSING = reported('gateway-missing');
 
@@ -59,9 +62,11 @@ export function readGatewayConditions(client: ApiClient): Promise<GatewayConditi
 }
 
 /** @returns texts for the list of skipped checks */
-export function unexaminedGateways({ gatewayConditions = [] }: ClusterFacts): string[] {
+export function unexaminedGateways({ gatewayClock, gatewayConditions = [] }: ClusterFacts): string[] {
   const unexamined = gatewayConditions.filter(({ Kind }) => conditionOf(Kind)?.finding === undefined);
-  return [...Map.groupBy(unexamined, conditionText)].map(([reason, conditions]) => {
+  const reasonOf = (condition: GatewayCondition): string =>
+    condition.Kind === 'unreported' && gatewayClock !== undefined ? UNREPORTED : conditionText(condition);
+  return [...Map.groupBy(unexamined, reasonOf)].map(([reason, conditions]) => {
     const names = conditions.map(({ Gateway }) => JSON.stringify(Gateway));
     return printable(`the state and clock of gateway ${someOf(names.sort())} (${reason})`);
   });
