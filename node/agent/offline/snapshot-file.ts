@@ -84,7 +84,11 @@ async function loadSnapshot(source: SnapshotSource): Promise<{ meta: ArchiveMeta
   return { meta, tables: reader.finish() };
 }
 
+/** Consul's state starts with a MessagePack map that has this one key. */
+const CONSUL_HEAD = Buffer.from('\x81\xa9LastIndex', 'latin1');
+
 export interface SnapshotContents {
+  readonly isFromConsul: boolean;
   readonly meta: ArchiveMeta;
   readonly sums: SnapshotStats;
   /** The error that stopped decoding, for example because another program wrote the state. */
@@ -111,9 +115,13 @@ export async function inspectSnapshot(
     }
   };
   const archive = await streamOf(source);
-  const meta = await readArchive(archive, async (chunk) => take(() => sums.push(chunk)));
+  let head = Buffer.alloc(0);
+  const meta = await readArchive(archive, async (chunk) => {
+    if (head.length < CONSUL_HEAD.length) head = Buffer.concat([head, chunk]).subarray(0, CONSUL_HEAD.length);
+    take(() => sums.push(chunk));
+  });
   take(() => sums.finish());
-  return { meta, sums, problem };
+  return { meta, sums, problem, isFromConsul: head.equals(CONSUL_HEAD) };
 }
 
 async function streamOf(source: SnapshotSource): Promise<Readable> {

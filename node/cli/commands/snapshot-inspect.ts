@@ -53,15 +53,19 @@ export const command = defineCommand({
         ? key.split('/').slice(0, flags.kvdepth).join('/')
         : undefined;
     const source = await sourceOf(path, io);
-    const { meta, problem, sums } = await inspectSnapshot(source, partOf).catch((error: unknown) => {
-      const isUnopened = error instanceof Error && 'syscall' in error && error.syscall === 'open';
-      throw new Error(
-        isUnopened
-          ? `Error opening snapshot file: open ${path}: ${systemText(error)}`
-          : `Error reading snapshot: ${messageOf(error)}`,
-      );
-    });
-    if (problem !== undefined) io.err(`The state in it cannot be read: ${problem}\n`);
+    const { isFromConsul, meta, problem, sums } = await inspectSnapshot(source, partOf).catch(
+      (error: unknown) => {
+        const isUnopened = error instanceof Error && 'syscall' in error && error.syscall === 'open';
+        throw new Error(
+          isUnopened
+            ? `Error opening snapshot file: open ${path}: ${systemText(error)}`
+            : `Error reading snapshot: ${messageOf(error)}`,
+        );
+      },
+    );
+    if (isFromConsul)
+      io.err('HashiCorp Consul made this snapshot. `proconsul import FILE` lists what it contains.\n');
+    else if (problem !== undefined) io.err(`The state in it cannot be read: ${problem}\n`);
     const { ID, Index, Size, Term, Version } = meta;
     const Meta = { ID, Size, Index, Term, Version };
     const tables = largestFirst(sums.tables, (name) => RECORDS[name] ?? name);
@@ -77,6 +81,7 @@ export const command = defineCommand({
       return `${JSON.stringify(report, null, 3)}\n`;
     }
     const head = Object.entries(Meta).map(([name, value]) => ` ${name.padEnd(13)}${value}\n`);
+    if (isFromConsul) return head.join('');
     const lists = [sizeTable('Type', tables), ...(flags.kvdetails ? [sizeTable('Key Name', keys)] : [])];
     return `${head.join('')}\n${lists.join('\n')}`;
   },

@@ -42,6 +42,17 @@ test('inspect prints the metadata even if the state is in a foreign format', asy
   expect(err).toMatch(/^The state in it cannot be read: /);
 });
 
+test('inspect recognizes a snapshot of Consul, and prints no sizes for it', async () => {
+  const state = Buffer.from('\x81\xa9LastIndex\x10', 'latin1');
+  const { code, err, out } = await runCli([
+    'snapshot',
+    'inspect',
+    file('consul.snap', snapshotArchive({ state })),
+  ]);
+  expect([code, err]).toEqual([0, expect.stringMatching(/^HashiCorp Consul made this snapshot/)]);
+  expect(out).toMatch(/ Version +1\n$/);
+});
+
 test('inspect prints sizes by record type and by key prefix', async () => {
   const state = await stateWithKeys(['app/a/1', 'app/a/2', 'app/b', 'other']);
   const path = file('own.snap', snapshotArchive({ state }));
