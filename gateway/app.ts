@@ -42,7 +42,8 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   app.options('/ready', exceptPreflights(ready(services)));
   app.get('/metrics', metrics(services));
   app.get('/openapi.json', (c) => c.body(openApiText(), 200, { 'Content-Type': 'application/json' }));
-  if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui));
+  const dnsPort = settings.dnsListen === 'none' ? undefined : settings.dnsListen.port;
+  if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui, dnsPort));
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());

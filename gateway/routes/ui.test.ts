@@ -58,3 +58,12 @@ test('a missing bundle logs the searched directories and serves build instructio
   expect([response.status, await response.text()]).toEqual([200, expect.stringContaining('npm run build')]);
   expect(loadUiFiles(silentLogger, [])('app.js')).toBeUndefined();
 });
+
+test("the page names the gateway's DNS port, and is sent again when that changes", async () => {
+  const bundle = assembleUi(() => new TextEncoder().encode('<base href="/">'), '/ui/');
+  const first = await uiRoutes(bundle, 8610).request('/ui/');
+  expect(await first.text()).toContain('data-dns-port="8610"');
+  const headers = { 'If-None-Match': first.headers.get('ETag') };
+  expect((await uiRoutes(bundle, 8610).request('/ui/', { headers })).status).toBe(304);
+  expect((await uiRoutes(bundle, 53).request('/ui/', { headers })).status).toBe(200);
+});

@@ -10,7 +10,7 @@ const ROOT = '/ui/';
 /** Left to the agents, which redirect such paths. */
 const UNCLEAN = /\\|\/(?:\.|%2e){1,2}(?:\/|$)/i;
 
-export function uiRoutes(files: UiFiles): Hono {
+export function uiRoutes(files: UiFiles, dnsPort?: number): Hono {
   const app = new Hono();
   app.all('/', redirectToUi);
   app.all('/ui', redirectToUi);
@@ -21,10 +21,10 @@ export function uiRoutes(files: UiFiles): Hono {
     // Any name that is not a file is a route of the single-page app.
     const file = files(name) ?? page;
     if (file === undefined || UNCLEAN.test(path)) return next();
-    const headers = toHeaders([...UI_HEADERS, 'Content-Type', file.contentType, 'ETag', file.etag]);
-    if (isUnchanged(c.req.header('If-None-Match'), file.etag))
-      return new Response(null, { status: 304, headers });
-    const body = file === page ? withRelativeBase(file.body, path, ROOT) : file.body;
+    const etag = file === page && dnsPort ? file.etag.replace(/"$/, `-${dnsPort}"`) : file.etag;
+    const headers = toHeaders([...UI_HEADERS, 'Content-Type', file.contentType, 'ETag', etag]);
+    if (isUnchanged(c.req.header('If-None-Match'), etag)) return new Response(null, { status: 304, headers });
+    const body = file === page ? withRelativeBase(file.body, path, ROOT, dnsPort) : file.body;
     headers.set('Content-Length', String(body.length));
     return new Response(new Uint8Array(body), { headers });
   });

@@ -10,7 +10,11 @@ const base = document.querySelector('base');
 // A relative base must not follow later navigation.
 base?.setAttribute('href', document.baseURI);
 const apiPrefix = new URL(base?.dataset.api ?? '/', document.baseURI).pathname.slice(0, -1);
+const dnsPort = Number(base?.dataset.dnsPort) || undefined;
 const host = document.getElementById('app');
 // The root comes from the document's base URI, because agents can serve the UI at a path other than /ui/.
 if (host !== null)
-  render(<Root root={new URL(document.baseURI).pathname} apiPrefix={apiPrefix} env={realEnv} />, host);
+  render(
+    <Root root={new URL(document.baseURI).pathname} apiPrefix={apiPrefix} env={realEnv} dnsPort={dnsPort} />,
+    host,
+  );

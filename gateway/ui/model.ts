@@ -310,7 +310,8 @@ function readInstance(
     tags: stringList(service.Tags),
     meta: pairs(service.Meta),
     checks,
-    proxyFor: text(record(service.Proxy).DestinationServiceID),
+    // Some builds of Consul also fill in the `Proxy` of a sidecar's service.
+    proxyFor: service.Kind === 'connect-proxy' ? text(record(service.Proxy).DestinationServiceID) : '',
   };
 }
 

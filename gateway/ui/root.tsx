@@ -30,10 +30,11 @@ interface RootProps {
   readonly root: string;
   /** The path that precedes `/v1/`. */
   readonly apiPrefix: string;
+  readonly dnsPort?: number | undefined;
   readonly env: Env;
 }
 
-export function Root({ root, apiPrefix, env }: RootProps) {
+export function Root({ root, apiPrefix, dnsPort, env }: RootProps) {
   const [[notice, undoUrl], showNotice] = useState<[text: string, undoUrl?: string | undefined]>(['']);
   const setNotice = useMemo<Scope['announce']>(() => (text, url) => showNotice([text, url]), []);
   const { session, actions, failure } = useSession(root, apiPrefix, env, setNotice);
@@ -118,6 +119,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       backend,
       dc: address.dc,
       origin: location.origin + apiPrefix,
+      dnsPort,
       clock: env.clock,
       unsaved,
       href: (section, ...parts) => root + addressPath(address.dc, section, ...parts),
@@ -140,7 +142,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       confirm: setConfirmation,
       announce: setNotice,
     }),
-    [api, backend, address.dc, go, place.search, place.hash, root, apiPrefix, env, unsaved],
+    [api, backend, address.dc, go, place.search, place.hash, root, apiPrefix, dnsPort, env, unsaved],
   );
 
   const signOut = () =>

@@ -13,6 +13,8 @@ export interface Scope {
   readonly dc: string;
   /** `http://127.0.0.1:8500`, for command lines that the user may copy. */
   readonly origin: string;
+  /** Set if a gateway that listens for DNS serves the page. */
+  readonly dnsPort?: number | undefined;
   /** Fails with `AbsenceError` if the cluster lacks the operation. So do watches. */
   readonly call: CallApi;
   readonly backend: Backend;

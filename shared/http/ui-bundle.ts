@@ -89,11 +89,13 @@ const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '
  *
  * @param path the requested path, still escaped
  * @param root the UI's base path, with leading and trailing slashes
+ * @param dnsPort the DNS port of the gateway that serves the page, which its agents do not know
  */
-export function withRelativeBase(page: Uint8Array, path: string, root: string): Uint8Array {
+export function withRelativeBase(page: Uint8Array, path: string, root: string, dnsPort?: number): Uint8Array {
   const up = (from: string, to: string) =>
     '../'.repeat(Math.max(0, from.split('/').length - to.split('/').length)) || './';
-  const base = `<base href="${up(path, root)}" data-api="${up(root, '/')}">`;
+  const dns = dnsPort ? ` data-dns-port="${dnsPort}"` : '';
+  const base = `<base href="${up(path, root)}" data-api="${up(root, '/')}"${dns}>`;
   return new TextEncoder().encode(new TextDecoder().decode(page).replace(BASE, base));
 }
 

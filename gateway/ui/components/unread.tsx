@@ -1,5 +1,7 @@
 /** Stands in for data that a page does not have, so that its absence never reads as "none". */
 
+import { createContext } from 'preact';
+import { useContext } from 'preact/hooks';
 import { absenceOf } from '../../../shared/model/api/support.ts';
 import { type ApiError, explain } from '../api.ts';
 import type { Live } from '../live/live.ts';
@@ -14,9 +16,15 @@ export function unlessAbsent(error: ApiError | undefined): ApiError | undefined 
   return absenceOf(error) === undefined ? error : undefined;
 }
 
+/** True within a page that says once what its cluster lacks. */
+export const IsAbsenceStated = createContext(false);
+
 /** @param of the error, if any, by a lower-case name for the data. Names with the same reason share a sentence. */
 export function Unread({ of }: { of: Readonly<Record<string, ApiError | undefined>> }) {
-  const failed = Object.entries(of).flatMap(([name, error]) => (error ? { name, end: endOf(error) } : []));
+  const isStated = useContext(IsAbsenceStated);
+  const failed = Object.entries(of).flatMap(([name, error]) =>
+    error && !(isStated && absenceOf(error) !== undefined) ? { name, end: endOf(error) } : [],
+  );
   const sentences = [...Map.groupBy(failed, ({ end }) => end)].map(([end, group]) =>
     capitalized(new Intl.ListFormat('en-GB').format(group.map(({ name }) => name)) + end),
   );

@@ -124,8 +124,7 @@ export function scrapeConfig(
     setting('service') && `        services: [${quote(setting('service'))}]`,
     setting('tag') && `        tags: [${quote(setting('tag'))}]`,
     '        refresh_interval: 5s',
-    hasAcls &&
-      '        token: REPLACE_ME  # the secret in discovery.token, or any with service:read and node:read',
+    hasAcls && '        token: REPLACE_ME  # a token with service:read and node:read',
     '    relabel_configs:',
     !setting('service') && rule('__meta_consul_service', 'regex: consul', 'action: drop'),
     setting('maintenance') === 'drop' && rule('__meta_consul_health', 'regex: maintenance', 'action: drop'),

@@ -8,7 +8,7 @@ import { useConditions } from '../cluster/conditions.ts';
 import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { IsAbsenceStated, missing, Unread } from '../components/unread.tsx';
 import {
   type Cause,
   causesOf,
@@ -35,11 +35,15 @@ import { useLive, useScope } from '../scope.ts';
 
 const Dependents = onDemand('Dependents', false);
 
+const ABSENT_IN_CONSUL =
+  'Past failures, recent changes, consumers, removed services, suspect nodes and outdated statuses: not available with Consul.';
+
 export function Overview() {
   const critical = useChecks('critical');
   const services = useServices();
+  const isConsul = useScope().backend.product === 'consul';
   return (
-    <>
+    <IsAbsenceStated.Provider value={isConsul}>
       <PageHead title="Current problems">
         <Servers />
       </PageHead>
@@ -54,7 +58,8 @@ export function Overview() {
           </>
         )}
       </Loaded>
-    </>
+      {isConsul && <p class="quiet unread">{ABSENT_IN_CONSUL}</p>}
+    </IsAbsenceStated.Provider>
   );
 }
 

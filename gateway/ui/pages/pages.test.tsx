@@ -294,7 +294,12 @@ test('service: lists failing instances first and collapses passing checks', asyn
   await page.respond('/v1/health/connect/web', [
     {
       Node: { Node: 'n0', Address: '10.0.0.0' },
-      Service: { ID: 'proxy', Service: 'web-proxy', Proxy: { DestinationServiceID: 'web-0' } },
+      Service: {
+        Kind: 'connect-proxy',
+        ID: 'proxy',
+        Service: 'web-proxy',
+        Proxy: { DestinationServiceID: 'web-0' },
+      },
       Checks: [{ CheckID: 'p', Name: 'Listening', Node: 'n0', ServiceID: 'proxy', Status: 'critical' }],
     },
   ]);
@@ -405,4 +410,11 @@ test('overview: a move keeps the onset of a failure', async () => {
     { ...check, Node: 'n3', ServiceName: 'db', Output: 'disk full' },
   ]);
   expect(page.text()).toMatch(/disk full since [\d:]+ \( 7 min \)/);
+});
+
+test('service: an instance that is no proxy is listed although its Proxy is filled in', async () => {
+  const page = await showPage(<Service parts={['web']} />);
+  const parent = { ID: 'web-0', Service: 'web', Proxy: { DestinationServiceID: 'web-0' } };
+  await page.respond('/v1/health/service/web', [{ Node: { Node: 'n1' }, Service: parent, Checks: [] }]);
+  expect(page.text()).toContain('web-0');
 });

@@ -161,9 +161,10 @@ function ServiceBody({ name, found, floating, mistaken, unread }: ServiceBodyPro
 
 /** Copyable `dig` and `curl` commands that look up the healthy instances, and a link to edit them. */
 function Commands({ name, path }: { name: string; path: string }) {
-  const { dc, href, origin } = useScope();
+  const { dc, dnsPort, href, origin } = useScope();
   const dns = useLive({ path: '/v1/agent/self' }, (response) => readDns(parseJson(response)));
-  const { port, domain } = dns.value ?? readDns(undefined);
+  const { port: agentPort, domain } = dns.value ?? readDns(undefined);
+  const port = dnsPort ?? agentPort;
   const isManageable = useAbsence('internalDefinitions') === undefined;
   const host = new URL(origin).hostname;
   const domainName = shellQuote(`${name}.service.${dc}.${domain}`);

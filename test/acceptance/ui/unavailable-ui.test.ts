@@ -145,9 +145,13 @@ for (const [product, start] of [
           isNarrow ? calm : 'Meta and tags were not compared',
           orDenied('leader server1'),
           lacking('statuses', '0.7.0'),
-          either('Recent changes: not available with Consul', 'All changes'),
-          either('The chart of past failures: not available with Consul', 'Critical instances'),
+          either('Past failures, recent changes', 'All changes'),
+          either('outdated statuses: not available with Consul', 'Critical instances'),
         );
+        if (isConsul)
+          expect((await browser.page.textContent('main')).match(/not available with Consul/g)).toHaveLength(
+            1,
+          );
         expect(await violations(browser.page)).toEqual([]);
         await visit(who, 'services', 'db', lacking('Removed services', '0.6.0'));
         await visit(
