@@ -3,7 +3,7 @@
 export interface Survey {
   /** Map keys count too. */
   readonly values: number;
-  /** The map keys that may be array indexes of three or four digits; see `sparseObject`. */
+  /** The map keys that may be array indexes from 100 to 1999; see `sparseObject`. */
   readonly indexKeys: number;
   /** The first extension type that no release writes. The survey ends there. */
   readonly foreignExtension: number | undefined;
@@ -46,7 +46,7 @@ export function surveyMsgpack(bytes: Uint8Array, maxValues = Number.POSITIVE_INF
     }
 
     if ((code >= 0xa0 && code < 0xc0) || (code >= 0xd9 && code <= 0xdb)) {
-      if (isKey && (size === 3 || size === 4) && isDigit(bytes[at] ?? 0)) indexKeys++;
+      if (isKey && isCostlyIndex(bytes, at, size)) indexKeys++;
       at += size;
       continue;
     }
@@ -61,6 +61,13 @@ export function surveyMsgpack(bytes: Uint8Array, maxValues = Number.POSITIVE_INF
     } else at += size;
   }
   return { values, indexKeys, foreignExtension: undefined };
+}
+
+/** V8 keeps a higher index in a hash table, unless a lower one has already grown the object's array. */
+function isCostlyIndex(bytes: Uint8Array, at: number, size: number): boolean {
+  if (size !== 3 && !(size === 4 && bytes[at] === 0x31)) return false;
+  for (let i = at; i < at + size; i++) if (!isDigit(bytes[i] ?? 0)) return false;
+  return true;
 }
 
 const isDigit = (byte: number): boolean => byte >= 0x30 && byte <= 0x39;

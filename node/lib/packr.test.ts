@@ -53,8 +53,13 @@ test('decodes whatever it encodes as msgpackr does, also with many numeric keys'
 });
 
 test('the survey tells keys from values at any depth', () => {
-  const value = { a: '1000', 1000: [1000, { b: {}, 2000: [] }, '3000'], c: new Map([[7, 8]]), 999: 0 };
+  const value = { a: '1000', 1000: [1000, { b: {}, 1500: [] }, '3000'], c: new Map([[7, 8]]), 999: 0 };
   expect(surveyMsgpack(packr.pack(value))).toEqual({ values: 18, indexKeys: 4, foreignExtension: undefined });
+});
+
+test('the survey does not count keys that cost little, because they would slow decoding', () => {
+  const meta = { 80: 'a', 2000: 'b', 8080: 'c', 10000: 'd', '2fa': 'e', '100m': 'f', '1.0': 'g' };
+  expect(surveyMsgpack(packr.pack(meta)).indexKeys).toBe(0);
 });
 
 test('encodes a map whose keys are the names of methods', () => {
