@@ -5,6 +5,7 @@ import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { limitRequestMemory, reportMemoryRefusals } from '../../shared/node/request-admission.ts';
+import { stallPolicy } from '../../shared/node/stalls.ts';
 import { otlpEndpoint } from '../../shared/telemetry/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CacheValidity } from '../cache/cache-validity.ts';
@@ -40,6 +41,7 @@ export async function startHttp(
 ): Promise<HttpServer | undefined> {
   // The RPC listener shares this limit.
   limitRequestMemory(config.memoryMaxBytes);
+  stallPolicy.endsAlways = false;
   const refusals = metrics.counter(MEMORY_REFUSALS);
   reportMemoryRefusals(log, () => refusals.add(1));
   if (config.httpThreads > 0 && !canSharePorts)

@@ -43,6 +43,11 @@ export class ResponseMemory {
     return this.#usedBytes() < SHARE.min * requestMemory.limitBytes;
   }
 
+  /** Whether reads wait for memory, or are about to. Those of other threads show only in the usage. */
+  get isScarce(): boolean {
+    return requestMemory.isShort || !this.admits((SHARE.max / 2) * requestMemory.limitBytes);
+  }
+
   get isOverShare(): boolean {
     return this.#usedBytes() > SHARE.max * requestMemory.limitBytes;
   }

@@ -5,7 +5,7 @@
 
 import type { Http2Session, Http2Stream } from 'node:http2';
 import { type Clock, realEnv, type Timer } from '../env.ts';
-import { SendQueue, STALL_MS, STALL_SWEEP_MS } from './stalls.ts';
+import { endsStalls, SendQueue, STALL_MS, STALL_SWEEP_MS } from './stalls.ts';
 
 /** Covers the headers and frames around a write. */
 const OVERHEAD_BYTES = 512;
@@ -80,7 +80,7 @@ class StallWatch {
     const hasProgressed = this.#hasProgressed || this.#hasPartialProgress();
     for (const [stream, quietSweeps] of this.#writing) {
       if (stream.destroyed) this.#writing.delete(stream);
-      else if (hasProgressed || quietSweeps * STALL_SWEEP_MS < STALL_MS) {
+      else if (hasProgressed || quietSweeps * STALL_SWEEP_MS < STALL_MS || !endsStalls()) {
         this.#writing.set(stream, hasProgressed ? 0 : quietSweeps + 1);
         this.#waits.set(stream, (this.#waits.get(stream) ?? 0) + 1);
       } else abortResponse(stream);

@@ -10,11 +10,12 @@ import { connect, createServer } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../testing/eventually.ts';
+import { limitMemory } from '../testing/memory.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { endWithBody, writeBodyPart } from './http2-bodies.ts';
 import { stallWatchOf } from './http2-stalls.ts';
 import { openAccount } from './request-admission.ts';
-import { SendQueue, STALL_MS, STALL_SWEEP_MS } from './stalls.ts';
+import { SendQueue, STALL_MS, STALL_SWEEP_MS, stallPolicy } from './stalls.ts';
 
 const VALUE = Buffer.alloc(400_000);
 const ignore = () => undefined;
@@ -25,6 +26,14 @@ async function readBytes(stream, bytes: number): Promise<void> {
     if (chunk === null) await once(stream, 'readable');
     else left -= chunk.length;
   }
+}
+
+function asAgent() {
+  stallPolicy.endsAlways = false;
+  onTestFinished(() => {
+    stallPolicy.endsAlways = true;
+  });
+  return limitMemory();
 }
 
 describe('HTTP/1.1', () => {
@@ -45,6 +54,17 @@ describe('HTTP/1.1', () => {
     socket.write(Buffer.alloc(32 << 20));
     clock.advance(STALL_MS);
     expect(socket.destroyed).toBe(false);
+    clock.advance(STALL_SWEEP_MS);
+    expect(socket.destroyed).toBe(true);
+  });
+
+  test('an agent keeps a paused reader until memory is scarce', async () => {
+    const memory = asAgent();
+    const { clock, socket } = await setUp();
+    socket.write(Buffer.alloc(32 << 20));
+    clock.advance(10 * STALL_MS);
+    expect(socket.destroyed).toBe(false);
+    memory.fill();
     clock.advance(STALL_SWEEP_MS);
     expect(socket.destroyed).toBe(true);
   });
@@ -120,6 +140,17 @@ describe('HTTP/2', () => {
     const { clock, open } = await setUp(0);
     const { stream } = await open(Buffer.from('small'));
     clock.advance(STALL_MS + STALL_SWEEP_MS);
+    expect(stream.destroyed).toBe(true);
+  });
+
+  test('an agent keeps a paused response until memory is scarce', async () => {
+    const memory = asAgent();
+    const { clock, open } = await setUp(0);
+    const { stream } = await open(VALUE);
+    clock.advance(10 * STALL_MS);
+    expect(stream.destroyed).toBe(false);
+    memory.fill();
+    clock.advance(STALL_SWEEP_MS);
     expect(stream.destroyed).toBe(true);
   });
 

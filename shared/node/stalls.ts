@@ -2,10 +2,22 @@
 
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
+import { responseMemory } from '../http/response-memory.ts';
 
-/** A client that reads nothing for this long loses its response. */
+/** A client that reads nothing for this long has stalled. */
 export const STALL_MS = 60_000;
 export const STALL_SWEEP_MS = 5000;
+
+/**
+ * Applies to this thread. Agents turn `endsAlways` off: their clients may pause a download, or sit behind a proxy whose
+ * buffers hide their progress.
+ */
+export const stallPolicy = { endsAlways: true };
+
+/** Whether a stalled client loses its response now. */
+export function endsStalls(): boolean {
+  return stallPolicy.endsAlways || responseMemory.isScarce;
+}
 
 /** The local port, the remote port and a send queue that is not empty (proc_net_tcp(5)). */
 const QUEUE_LINE = /:([\dA-F]{4}) [\dA-F]+:([\dA-F]{4}) [\dA-F]{2} (?!0{8})([\dA-F]{8}):/g;
@@ -44,7 +56,7 @@ interface Progress {
 const progresses = new WeakMap<Socket, Progress>();
 const exempt = new WeakSet<object>();
 
-/** Call every `STALL_SWEEP_MS`. A connection with nothing to send is never stalled. */
+/** Whether a connection must end. Call every `STALL_SWEEP_MS`. One with nothing to send is never stalled. */
 export function isStalled(socket: Socket, nowMs: number): boolean {
   if (socket.writableLength === 0 || exempt.has(socket)) return false;
   const flushedBytes = socket.bytesWritten - socket.writableLength;
@@ -54,7 +66,7 @@ export function isStalled(socket: Socket, nowMs: number): boolean {
     return false;
   }
   if (progress.queue.hasChanged(socket, nowMs)) progress.atMs = nowMs;
-  return nowMs - progress.atMs >= STALL_MS;
+  return nowMs - progress.atMs >= STALL_MS && endsStalls();
 }
 
 /** For a response that holds little memory however long its reader pauses. @returns a function that undoes it */

@@ -12,6 +12,7 @@ import { requestMemory } from '../../../shared/http/request-memory.ts';
 import { responseMemory } from '../../../shared/http/response-memory.ts';
 import { descriptorReserve } from '../../../shared/node/descriptor-reserve.ts';
 import { limitThreadMemory } from '../../../shared/node/request-admission.ts';
+import { stallPolicy } from '../../../shared/node/stalls.ts';
 import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES, WINDOW_BYTES } from '../../../shared/wire/frames.ts';
@@ -226,6 +227,7 @@ async function run(): Promise<void> {
 
 keepTickShape();
 limitThreadMemory(task.memory, task.thread);
+stallPolicy.endsAlways = false;
 requestMemory.onRefusal = () => postToMain({ kind: 'refused' });
 descriptorReserve.join(task.reserve, task.thread);
 descriptorReserve.onEvent = (event) => postToMain({ kind: 'reserve', event });

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect as connectHttp2, constants } from 'node:http2';
 import { connect } from 'node:net';
+import { json } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
@@ -25,7 +26,8 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 describe.runIf(process.platform === 'linux').concurrent.each(['a gateway', 'an agent'])('%s', (via) => {
-  const url = () => new URL(via === 'a gateway' ? cluster.firstGateway.url : cluster.gatewayNodes[0]);
+  const isAgent = via === 'an agent';
+  const url = () => new URL(isAgent ? cluster.gatewayNodes[0] : cluster.firstGateway.url);
 
   /** Reads at the given rate for `STALLED_MS`, and then at full speed. @returns whether it got the whole tree */
   async function readTree(bytesPerSecond: number, more = ''): Promise<boolean> {
@@ -49,15 +51,15 @@ describe.runIf(process.platform === 'linux').concurrent.each(['a gateway', 'an a
 
   // The second header selects node:http instead of the fast path.
   test.for(['', 'Upgrade: other\r\n'])(
-    'ends a paused HTTP/1.1 response, but not one that is read at 10 kB/s (%j)',
+    `${isAgent ? 'keeps' : 'ends'} a paused HTTP/1.1 response, and keeps one that is read at 10 kB/s (%j)`,
     OPTIONS,
     async (more, { expect }) => {
-      expect(await Promise.all([readTree(0, more), readTree(10_000, more)])).toEqual([false, true]);
+      expect(await Promise.all([readTree(0, more), readTree(10_000, more)])).toEqual([isAgent, true]);
     },
   );
 
   test(
-    'resets all paused HTTP/2 responses together, and keeps a watch',
+    `${isAgent ? 'keeps' : 'resets'} all paused HTTP/2 responses, and keeps a watch`,
     OPTIONS,
     async ({ expect, onTestFinished }) => {
       const session = connectHttp2(url(), { rejectUnauthorized: false });
@@ -67,6 +69,13 @@ describe.runIf(process.platform === 'linux').concurrent.each(['a gateway', 'an a
         session.request({ ':path': path, 'x-consul-token': cluster.token }).on('error', () => undefined);
       const paused = Array.from({ length: 20 }, (_, i) => request(`/v1/kv/tree/${i}`));
       const watch = request('/v1/kv/tree/0?index=999999');
+      if (isAgent) {
+        await pace(STALLED_MS);
+        const bodies = await Promise.all(paused.map((each) => json(each)));
+        expect(bodies.map(([{ Key }]) => Key)).toEqual(paused.map((_, i) => `tree/${i}`));
+        expect(watch.closed).toBe(false);
+        return;
+      }
       // `eventually` allows two minutes. The timeout of Node.js ends the last after four.
       await eventually(() => paused.every(({ rstCode }) => rstCode > 0));
       expect(new Set(paused.map(({ rstCode }) => rstCode))).toEqual(
