@@ -280,7 +280,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogHolders: {
     filter: {
       by: ['node', 'service'],
-      keep({ Carrier, Instances, IsOtherCase, Nodes, Services }, aclFilter) {
+      keep({ Carrier, Instances, IsMigrated, IsOtherCase, LeftBehind, Nodes, Services }, aclFilter) {
         const seen = aclFilter.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
           return (
@@ -299,6 +299,12 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
           ),
           Carrier: Carrier !== null && names.includes(Carrier) ? Carrier : null,
           ...(IsOtherCase && names.includes(Carrier ?? '') && { IsOtherCase }),
+          ...(LeftBehind && {
+            LeftBehind: LeftBehind.filter(({ Node }) =>
+              aclFilter.canRead('service', Services[Nodes.indexOf(Node)] ?? ''),
+            ),
+          }),
+          ...(IsMigrated && { IsMigrated }),
         };
       },
     },

@@ -88,6 +88,16 @@ export const Holders = struct('The nodes that have a service or check with a giv
   ),
   Carrier: orNull(text('Name of the assigned node, if the service is floating.')),
   IsOtherCase: optional(bool('The floating service or check spells the ID in another case.')),
+  LeftBehind: optional(
+    listOf(
+      struct("A copy of an instance that stayed in Consul, with its own address or else its node's.", {
+        Node: text(),
+        Address: text(),
+      }),
+      'Those of the nodes on which a finished migration has left the service behind.',
+    ),
+  ),
+  IsMigrated: optional(bool('A migration from Consul has finished.')),
 });
 export type Holders = Static<typeof Holders>;
 

@@ -32,9 +32,11 @@ export interface InstanceHealth<Check extends StateCheck = HealthCheck> {
 
 export const NODE_MAINTENANCE_ID = '_node_maintenance';
 export const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:';
-const GOSSIP_CHECK_ID = 'serfHealth';
+export const GOSSIP_CHECK_ID = 'serfHealth';
 /** The check that stands in for `serfHealth` on the copy of a node whose agent is in the old cluster. */
 export const PLACEHOLDER_CHECK = 'old-serfHealth';
+/** The `Notes` of that check once `import -finish` has left the node behind. An importer that copies the node again resets them. */
+export const LEFT_BEHIND = 'Left behind in Consul: this copy is no longer updated.';
 
 /** A script or TTL check can fail without output. */
 const EXPLAINS_FAILURES: ReadonlySet<string> = new Set(['http', 'tcp', 'udp', 'grpc', 'h2ping', 'alias']);

@@ -112,3 +112,6 @@ export function homeOf(homes: readonly KeyHome[], key: string): KeyHome {
     if (key.startsWith(rule.Prefix) && rule.Prefix.length >= found.Prefix.length) found = rule;
   return found;
 }
+
+/** The only ledger entry that a finished migration leaves. */
+export const FINISHED = 'source/finished';

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { pause } from '../../../shared/env.ts';
 import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
-import { IMPORTER_FAILURE, type LedgerEntry } from '../../../shared/model/migration.ts';
+import { FINISHED, IMPORTER_FAILURE, type LedgerEntry } from '../../../shared/model/migration.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { Ledger, readMigration, Superseded, updateMigration } from '../ledger.ts';
@@ -21,8 +21,6 @@ const HIGH_LAG_MS = 10_000;
 const MAX_REPORTED_PROBLEMS = 20;
 /** The ledger entry with the old cluster's servers. */
 const SERVERS = 'source/servers';
-/** The only ledger entry that a finished migration leaves. */
-const FINISHED = 'source/finished';
 /** The ledger entry with the ID of the last importer that recorded all its copies. One of 0.4.0 does not set it. */
 const RECORDER = 'source/recorder';
 

@@ -18,10 +18,12 @@ import type {
   PlacementTotals,
 } from '../../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
+import { GOSSIP_CHECK_ID, LEFT_BEHIND, PLACEHOLDER_CHECK } from '../../../shared/model/instance-state.ts';
+import { FINISHED } from '../../../shared/model/migration.ts';
 import { runToCompletion } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { Refusal } from '../change.ts';
-import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
+import { byteText, compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
 import { internDeep, isSameData } from '../collections/interning.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { FloatingRecord } from '../records.ts';
@@ -236,12 +238,20 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
   // Agents distinguish IDs by case, so an exact match takes precedence over the placement.
   const exact = isOtherCase ? all.filter((node) => idOn(node) === id) : [];
   const [nodes, carrier] = exact.length > 0 ? [exact, undefined] : [all, placed?.node];
+  const LeftBehind = (isService ? nodes : []).flatMap((node) => {
+    const check = (checkId: string) => tables.checks.get(compoundKey(node, nameKey(checkId)));
+    const isLeft = check(PLACEHOLDER_CHECK)?.Notes === LEFT_BEHIND && check(GOSSIP_CHECK_ID) === undefined;
+    const copy = isLeft ? tables.nodes.get(node)?.node : undefined;
+    return copy ? { Node: copy.Node, Address: instanceOn(node).Address || copy.Address } : [];
+  });
   const value = {
     Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
     Services: nodes.map((node) => nameOn(node) ?? ''),
     Instances: nodes.map(instanceOn),
     Carrier: carrier ?? null,
     ...(carrier !== undefined && isOtherCase && { IsOtherCase: true }),
+    ...(LeftBehind.length > 0 && { LeftBehind }),
+    ...(tables.migrationLedger.get(byteText(FINISHED)) !== undefined && { IsMigrated: true }),
   };
   return resultFrom(
     ['nodes', 'services', 'floating', ...(isService ? [] : (['checks'] as const))],
