@@ -101,10 +101,10 @@ const SETTINGS = {
     default: 'true',
   }),
   clusterId: setting('GATEWAY_CLUSTER_ID', {
-    help: 'Use only the cluster with this ID, or with ID.COUNT.HASH only that recovery of it. Default: the cluster of the first -nodes entry that responds, and later its successor.',
+    help: 'Use only the cluster with this ID, or with ID.COUNT.HASH only that recovery of it. "consul" means only Consul. Default: the cluster of the first -nodes entry that responds, and later its successor.',
     type: [
-      'be a cluster ID of 16 hexadecimal digits, optionally followed by .COUNT.HASH',
-      matching(/^(?:[0-9a-f]{16}(?:\.0\.0|\.[1-9]\d{0,8}\.\d{1,10})?)?$/),
+      'be "consul" or a cluster ID of 16 hexadecimal digits, optionally followed by .COUNT.HASH',
+      matching(/^(?:consul|[0-9a-f]{16}(?:\.0\.0|\.[1-9]\d{0,8}\.\d{1,10})?)?$/),
     ],
   }),
   nodesCaPath: setting('GATEWAY_NODES_CA', {

@@ -25,9 +25,9 @@ type Probes = Map<string, Promise<boolean>>;
 const REPLACED_MS = 500;
 const LEADERLESS_MS = 5000;
 /** How long the first choice waits for the other configured agents. */
-const FIRST_CHOICE_MS = 1000;
+export const FIRST_CHOICE_MS = 1000;
 /** Bounds the agents that are asked beyond the necessary ones. A Worker has few subrequests. */
-const MAX_EXTRA_AGENTS = 4;
+export const MAX_EXTRA_AGENTS = 4;
 
 export class ClusterSurvey {
   readonly #options: SurveyOptions;

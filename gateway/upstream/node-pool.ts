@@ -37,6 +37,8 @@ export interface PoolNode {
   hasResponded: boolean;
   /** Why its latest poll failed; '' unless it did. */
   pollError: string;
+  /** Whether it has refused the gateway's client certificate, or the lack of one, since it last responded. */
+  refusesCertificate: boolean;
   /** The monotonic time at which it last refused a request's connection at its per-address limit. */
   refusedAtMs: number;
   /** Monotonic time until which it counts as cut off from the leader. See `leader-contact.ts`. */
@@ -73,6 +75,7 @@ export class NodePool {
   /** See `PoolListing`. */
   excluded: ReadonlySet<string> | undefined;
   readonly #nodes = new Map<string, PoolNode>();
+  readonly #dropped = new Set<string>();
   readonly #seeds: readonly string[];
   readonly #random: Random;
 
@@ -89,7 +92,8 @@ export class NodePool {
    * @returns the removed URLs
    */
   apply(listing: readonly ListedAgent[], nowMs: number, isComplete = true): string[] {
-    const listed = new Map(listing.filter(({ url }) => url !== '').map((agent) => [agent.url, agent]));
+    const usable = listing.filter(({ url }) => url !== '' && !this.#dropped.has(url));
+    const listed = new Map(usable.map((agent) => [agent.url, agent]));
     for (const [url, agent] of listed) this.#update(url, agent, nowMs);
     const names = new Set(isComplete ? [] : listing.map(({ name }) => name));
     const removed: string[] = [];
@@ -103,6 +107,24 @@ export class NodePool {
       removed.push(node.url);
     }
     return removed;
+  }
+
+  /** Treats a seed as unlisted, rather than as down, until it is readmitted. The last agent stays in the pool, as dead. */
+  drop(url: string): void {
+    this.#dropped.add(url);
+    const node = this.#nodes.get(url);
+    if (node !== undefined) markDead(node);
+    if (this.#nodes.size > 1) this.#nodes.delete(url);
+  }
+
+  readmit(url: string): void {
+    this.#dropped.delete(url);
+    for (const dropped of this.#dropped) this.#nodes.delete(dropped);
+    this.#nodes.set(url, { ...newNode(url), isAlive: false });
+  }
+
+  byUrl(url: string): PoolNode | undefined {
+    return this.#nodes.get(url);
   }
 
   nodes(): readonly PoolNode[] {
@@ -341,6 +363,7 @@ function newNode(url: string): PoolNode {
     deaths: 0,
     hasResponded: false,
     pollError: '',
+    refusesCertificate: false,
     refusedAtMs: Number.NEGATIVE_INFINITY,
     isDraining: false,
     level: 0,

@@ -26,9 +26,10 @@ import { abandonRequests, CUT_OFF_MS, isCutOff, isUsable, type PoolNode } from '
 import { createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import type { PoolListing } from './pool-listing.ts';
 import { Presence } from './presence.ts';
+import type { ProductChoice } from './product-choice.ts';
 import { connectionLimitText } from './refused-connection.ts';
 import { RoundTrips } from './round-trips.ts';
-import { createSavedCluster, createSavedPool } from './saved-pool.ts';
+import { createSavedCluster, createSavedPool, createSavedProduct } from './saved-pool.ts';
 import { isOverLimit, type PoolStore, type Transport } from './transport.ts';
 
 export interface PoolPoller extends OutageState, Pick<OutageDetector, 'isReported'> {
@@ -63,8 +64,9 @@ export interface PoolPoller extends OutageState, Pick<OutageDetector, 'isReporte
 
 export interface PoolPollerOptions extends PollOptions {
   readonly pollMs: number;
-  /** Also reaches other clusters. Without permission to list the pool, a survey needs it to find their leaders. */
+  /** Also reaches Proconsul's other clusters. Without permission to list the pool, a survey needs it to find their leaders. */
   readonly unfenced?: Transport;
+  readonly product?: ProductChoice;
   readonly awaited?: AwaitedServices;
   /** Keeps the listing across restarts. */
   readonly store?: PoolStore | undefined;
@@ -99,6 +101,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       ? createSavedPool(given.store, given.seeds, given.clock)
       : undefined;
   const savedCluster = given.store && createSavedCluster(given.store, given.seeds, given.clock);
+  const savedProduct = given.store && createSavedProduct(given.store, given.seeds, given.clock);
   const roundTrips = new RoundTrips(given.clock);
   const own = { ...given, roundTrips };
   const getAnywhere = getter({ ...own, transport: given.unfenced ?? given.transport }, NOT_A_POLL);
@@ -122,7 +125,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     listConsul: createConsulLister({ ...given, width: fanOutWidth(given.transport) }),
     outage: createOutageDetector({ ...own, saved, get: getter(own) }),
   };
-  const { pool, transport, clock, random, logger, outage, presence, cluster, awaited } = options;
+  const { pool, transport, clock, random, logger, outage, presence, cluster, product, awaited } = options;
   /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
   let hasListed = false;
   let wasDenied = false;
@@ -170,7 +173,11 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
 
   const poll = async (): Promise<void> => {
     startedAtMs = clock.monotonicMs();
-    if (savedCluster !== undefined && latest === undefined) cluster?.resume(await savedCluster.load());
+    if (given.store !== undefined && latest === undefined) {
+      const [known, used] = await Promise.all([savedCluster?.load(), savedProduct?.load()]);
+      cluster?.resume(known);
+      product?.resume(used);
+    }
     const earlierRejections = rejections;
     const earlierRefusal = refusal;
     const listing =
@@ -196,6 +203,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     hasLeader = listing.hasLeader;
     if (hasLeader) outage.clear();
     savedCluster?.save(cluster?.known);
+    savedProduct?.save(product?.product);
     if (hasLeader) awaited?.listed(listing.agents, cluster?.known?.identity.id);
     const isDenied = listing.isHidden === true && (hasLeader || !hasListed);
     presence?.listed(listing.isHidden ? !isDenied : !listing.isPlain, clock.monotonicMs());
@@ -223,10 +231,20 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   };
   /** Runs in the background, except on Workers. @returns whether the gateway has already moved to another cluster */
   const survey = async (isLed: boolean): Promise<boolean> => {
-    const hasMoved = options.survey?.runIfDue(isLed);
-    if (!options.isLongRunning) return (await hasMoved) === true;
-    void hasMoved?.then((isDue) => isDue && nudge());
+    const hasMoved = Promise.all([options.survey?.runIfDue(isLed), reviewProduct(isLed)]).then((moves) =>
+      moves.includes(true),
+    );
+    if (!options.isLongRunning) return hasMoved;
+    void hasMoved.then((isDue) => isDue && nudge());
     return false;
+  };
+  const reviewProduct = async (isLed: boolean): Promise<boolean> => {
+    if (!(await product?.reviewIfDue(isLed))) return false;
+    awaited?.expectFormerIndexes();
+    hasListed = false;
+    leader = undefined;
+    backend = { ...UNKNOWN_BACKEND, kind: 'unknown' };
+    return true;
   };
   const noteConsul = ({ agents, members }: PoolListing): void => {
     const nowMs = clock.monotonicMs();
@@ -237,7 +255,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     }
     if (!hasLeader) return;
     if (backend.kind === 'consul' && !hasLoggedConsul && !given.isSecondaryProcess) {
-      const used = new Set(agents.map(({ name, url }) => name || url)).size;
+      const used = new Set(pool.nodes().map(({ name, url }) => name || url)).size;
       const total = members !== undefined && members >= used ? ` of ${members}` : '';
       logger.info(`using ${used}${total} Consul agents: those in GATEWAY_NODES (-nodes)`);
     }
@@ -284,6 +302,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (saved === undefined) return;
     const [agents, outageUntilMs] = await Promise.all([saved.load(), saved.loadOutage()]);
     if (agents.length === 0 || (hasListed && hasLeader)) return;
+    if ((product?.product ?? (await savedProduct?.load())) === 'consul') return;
     const unknown = agents.filter(({ name }) => !hasListed || pool.byName(name) === undefined);
     pool.apply(unknown, clock.monotonicMs(), false);
     hasListed = true;

@@ -5,6 +5,7 @@ import type { Clock } from '../../shared/env.ts';
 import { REVALIDATE_MS } from '../../shared/http/permission-epoch.ts';
 import { isRecord, parseJson } from '../http/message.ts';
 import type { ListedAgent } from './pool-listing.ts';
+import { isProduct, type Product } from './product-choice.ts';
 import type { PoolStore } from './transport.ts';
 
 export interface SavedPool {
@@ -60,19 +61,48 @@ function agentOf(entry: unknown): ListedAgent[] {
   return role === 'server' || role === 'client' ? [{ name, role, url, isAlive: true, isLeader: false }] : [];
 }
 
-export interface SavedCluster {
-  load(): Promise<KnownCluster | undefined>;
-  save(known: KnownCluster | undefined): void;
+export interface SavedChoice<T> {
+  load(): Promise<T | undefined>;
+  save(choice: T | undefined): void;
 }
 
-export function createSavedCluster(store: PoolStore, seeds: readonly string[], clock: Clock): SavedCluster {
-  const key = `cluster:${seeds.toSorted().join(',')}`;
+export function createSavedCluster(
+  store: PoolStore,
+  seeds: readonly string[],
+  clock: Clock,
+): SavedChoice<KnownCluster> {
+  return savedChoice(
+    store,
+    `cluster:${seeds.toSorted().join(',')}`,
+    clock,
+    parseStoredCluster,
+    storedCluster,
+  );
+}
+
+/** A saved cluster does not imply it: 0.9.0 saved one in front of Consul, as soon as a listed agent had moved. */
+export function createSavedProduct(
+  store: PoolStore,
+  seeds: readonly string[],
+  clock: Clock,
+): SavedChoice<Product> {
+  const parse = (stored: unknown) => (isProduct(stored) ? stored : undefined);
+  return savedChoice<Product>(store, `product:${seeds.toSorted().join(',')}`, clock, parse, String);
+}
+
+function savedChoice<T>(
+  store: PoolStore,
+  key: string,
+  clock: Clock,
+  parse: (stored: unknown) => T | undefined,
+  format: (choice: T) => unknown,
+): SavedChoice<T> {
   let last = { text: '', atMs: 0 };
   return {
-    load: async () => parseStoredCluster(parseJson(new TextDecoder().decode(await store.get(key)))),
-    save: (known) => {
-      if (known === undefined) return;
-      const text = JSON.stringify(storedCluster(known));
+    load: async () => parse(parseJson(new TextDecoder().decode(await store.get(key)))),
+    save: (choice) => {
+      if (choice === undefined) return;
+      const text = JSON.stringify(format(choice));
       if (text === last.text && clock.monotonicMs() - last.atMs < REWRITE_MS) return;
       last = { text, atMs: clock.monotonicMs() };
       void store.set(key, new TextEncoder().encode(text), TTL_MS);

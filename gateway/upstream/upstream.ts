@@ -15,6 +15,7 @@ import { RecentLatencies } from './latencies.ts';
 import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
 import { createPoolPoller } from './pool-poller.ts';
+import { ProductChoice } from './product-choice.ts';
 import { RETRY_BUDGET } from './resumptions.ts';
 import { type PoolStore, type Transport, withLookupMark } from './transport.ts';
 
@@ -41,9 +42,22 @@ export function createUpstream({
 }: UpstreamOptions): Upstream {
   const { nodes: seeds, discovery, pollMs, token, maxBlockingQueries } = settings;
   const log = logger.named('pool');
-  const cluster = new ClusterChoice(settings.clusterId || undefined, env.clock, log);
+  const { clusterId } = settings;
+  const pinned = clusterId === 'consul' ? 'consul' : clusterId ? 'proconsul' : undefined;
+  const cluster = new ClusterChoice(pinned === 'proconsul' ? clusterId : undefined, env.clock, log);
+  const pool = new NodePool(seeds, env.random);
+  const product = new ProductChoice({
+    pinned,
+    seeds,
+    pool,
+    transport: isLongRunning ? given : relaying(given),
+    token,
+    isLongRunning,
+    clock: env.clock,
+    logger: log,
+  });
   const awaited = new AwaitedServices(settings.staleIfErrorMs, env.clock);
-  const unfenced = isLongRunning ? given : relaying(given);
+  const unfenced = product.fenced();
   const transport = cluster.fence(unfenced);
   // Workers provide no randomness in the global scope, and need no name.
   const name = withGroup(givenName ?? (isLongRunning ? randomUuid(env.random) : ''), settings.group);
@@ -53,12 +67,13 @@ export function createUpstream({
     isLongRunning,
     cluster,
     awaited,
-    pool: new NodePool(seeds, env.random),
+    pool,
   };
   transport.usePool?.(common.pool, store);
   const poller = createPoolPoller({
     ...common,
     unfenced,
+    product,
     seeds,
     discovery,
     pollMs,
