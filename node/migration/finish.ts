@@ -1,10 +1,17 @@
 /** `import -finish`: copies the last changes, verifies the result and ends the migration. */
 
-import { pause } from '../../shared/env.ts';
-import { PLACEHOLDER_CHECK } from '../../shared/model/instance-state.ts';
+import { type Clock, pause } from '../../shared/env.ts';
 import type { Migration } from '../../shared/model/migration.ts';
 import type { ApiClient } from '../cli-runtime/api-client.ts';
 import { readMigration, updateMigration } from './ledger.ts';
+import {
+  describeLeft,
+  instancesOf,
+  type LeftInstance,
+  markLeftBehind,
+  placeholdersIn,
+  removalCommand,
+} from './left-behind.ts';
 import { ABANDON, currentLedger, FINISH, REPORT_INTERVAL_MS, takeOver } from './mirror/mirror.ts';
 import { CatalogMirror, readCatalog } from './mirror/mirror-catalog.ts';
 import { mirrorKeys } from './mirror/mirror-keys.ts';
@@ -13,7 +20,6 @@ import {
   ALIVE,
   GUARD_NODE,
   hasAgent,
-  hasCheck,
   isOnlyServer,
   metaOf,
   STAND_IN_META,
@@ -65,12 +71,24 @@ export async function finish(run: FinishRun, source: string): Promise<string> {
     (node) => hasAgent(node) && !isOnlyServer(node),
   );
   const remarks = isComplete ? await copyObjects(objects, force) : '';
+  const copies = isComplete ? placeholdersIn((await readCatalog(client, 'proconsul')).nodes) : [];
+  await markLeftBehind(client, copies);
   const fence = { IfImporter: clusters.importer, IfHomesIndex: HomesIndex };
   if (!(await updateMigration(client, { ...fence, ...(isComplete ? FINISH : ABANDON) })))
     throw new Error(`A prefix is moving. ${RESTART}`);
   if (!isComplete)
     return 'The migration is abandoned. Consul is the home of all keys and has no copies of instances.\n';
-  return `${remarks}${unmovedText(left)}The migration is finished. You can stop the old servers.\n`;
+  // A copy's node has a suffix if one of this cluster's agents has its name.
+  const isCopied = ({ id, node }: LeftInstance) =>
+    copied.has(`${node}/${id}`) || copied.has(`${node}-consul/${id}`);
+  const copied = new Set(copies.flatMap(instancesOf).map(({ id, node }) => `${node}/${id}`));
+  const uncopied = left.flatMap(instancesOf).filter((each) => !isCopied(each));
+  const advice =
+    copied.size + uncopied.length === 0
+      ? 'You can stop the old servers.'
+      : 'Keep the old servers running until these instances have moved or are gone.';
+  const missing = uncopied.map((each) => `Only in Consul: ${describeLeft(each)}\n`).join('');
+  return `${remarks}${unmovedText(left)}${missing}${leftBehindText(copies)}The migration is finished. ${advice}\n`;
 }
 
 /** Refuses before the importer is stopped, if possible. */
@@ -114,14 +132,17 @@ async function copyObjects(objects: ObjectMirror, force: boolean): Promise<strin
   }
 }
 
-export async function finishWithoutSource(client: ApiClient): Promise<string> {
+export async function finishWithoutSource(client: ApiClient, clock: Clock): Promise<string> {
   const { Homes, Importer } = await readMigration(client);
   if (Importer === '' && Homes.length === 0) throw new Error('No migration is in progress');
   await removeStandIns(client);
   const { nodes } = await readCatalog(client, 'proconsul');
   await updateMigration(client, FINISH);
-  const left = nodes.filter((node) => hasCheck(node, PLACEHOLDER_CHECK) && !hasAgent(node));
-  return `${unmovedText(left)}The migration is finished. This cluster is the home of all keys. It was not compared with Consul.\n`;
+  const left = placeholdersIn(nodes);
+  // An importer that was still running would have reset the marks. It may have writes in flight.
+  if (left.length > 0) await pause(clock, REPORT_INTERVAL_MS);
+  await markLeftBehind(client, left);
+  return `${unmovedText(left)}${leftBehindText(left)}The migration is finished. This cluster is the home of all keys. It was not compared with Consul.\n`;
 }
 
 /** Without an importer, the stand-in of a killed `move` would never expire. */
@@ -133,6 +154,17 @@ async function removeStandIns(client: ApiClient): Promise<void> {
 
 const unmovedText = (nodes: readonly Fields[]) =>
   nodes.map(({ Node }) => `Still in Consul, and no longer updated here: ${Node}\n`).join('');
+
+function leftBehindText(placeholders: readonly Fields[]): string {
+  const instances = placeholders.flatMap(instancesOf);
+  if (instances.length === 0) return '';
+  return [
+    ...instances.map((each) => `Left behind: ${describeLeft(each)}`),
+    'These copies keep their last health status, even after the instance stops. Register each instance in this cluster, or remove its copy:',
+    ...instances.map((each) => `  ${removalCommand(each)}`),
+    '',
+  ].join('\n');
+}
 
 /** @returns whether that home is the new cluster @throws Error unless all keys have the same home */
 function hasOneHome({ Homes, Importer }: Migration): boolean {

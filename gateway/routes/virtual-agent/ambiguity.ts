@@ -19,6 +19,7 @@ import type { Dispatch } from '../../upstream/request.ts';
 import { nameOf } from './agents.ts';
 import type { Call, Context, IdCall } from './call.ts';
 import { type Described, described, visibleHolders } from './holder-descriptions.ts';
+import { hasOnlyRivalCopies } from './left-copies.ts';
 import { type Location, locate } from './lookup.ts';
 
 type Refusal = Promise<UpstreamResponse | undefined>;
@@ -46,6 +47,13 @@ const withUniqueChecks = derivedHeaders((headers) => [...headers, UNIQUE_CHECKS_
 
 /** Guards a write to an ID that different instances have on several agents. */
 export async function guardSharedId(context: Context, call: IdCall, location: Location): Refusal {
+  if (call.action === 'remove' && hasOnlyRivalCopies(location))
+    return decide(context, call, {
+      kind: 'shared-id',
+      problem: `several copies from Consul have the service ID ${JSON.stringify(call.id)}`,
+      remedy: 'Remove one with the command that "proconsul doctor" prints.',
+      candidates: [],
+    });
   if (call.request.kind.isRead || visibleHolders(location).length < 2) return undefined;
   const candidates = await writable(context, call, await described(context, call, location));
   if (new Set(candidates.map(identityOf)).size < 2) return undefined;

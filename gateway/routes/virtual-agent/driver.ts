@@ -136,7 +136,7 @@ async function execute(context: Context, call: IdCall, plan: Plan, guess: Guess)
 async function remove(
   context: Context,
   call: IdCall,
-  { targets, deadNodes, warnings }: Remove,
+  { targets, deadNodes, copies, warnings }: Remove,
 ): Promise<Outcome> {
   const ofEarlierAttempts = call.request.effects?.isPartial ? [REMOVED] : [];
   const deliveries = await inParallel(targets, context.width, (target) => deliver(context, call, target));
@@ -147,7 +147,7 @@ async function remove(
   const responses = [...responded.map(({ response }) => response), ...ofEarlierAttempts];
   if (missed.length > 0 && responses.every(lacksCallersInstance)) return unreachable(context, call, missed);
 
-  const removals = await removeFromCatalog(context, call, deadNodes);
+  const removals = await removeFromCatalog(context, call, [...deadNodes, ...copies]);
   context.owners.delete(call);
   // A failure outweighs success, and success outweighs agents that lack the ID or have it for another team.
   const rank = ({ status }: UpstreamResponse) => [200, 403, 404].indexOf(status);
@@ -169,6 +169,9 @@ async function register(context: Context, call: IdCall, plan: Register): Promise
     plan.warnings.forEach(call.warn);
     // A failed cleanup does not fail the registration; the next registration retries it.
     await removeFromCatalog(context, call, plan.deadNodes).catch(() => undefined);
+    const removals = await removeFromCatalog(context, call, plan.copies).catch(() => []);
+    const kept = plan.copies.filter((_, i) => removals[i] !== REMOVED).length;
+    if (kept > 0) call.warn(messages.copiesKept(kept));
   }
   return outcomeOf(call.request, last.response);
 }
@@ -250,7 +253,11 @@ async function deliver(context: Context, { request }: IdCall, target: Target): P
   }
 }
 
-function removeFromCatalog({ dispatch, width }: Context, call: IdCall, nodes: readonly PoolNode[]) {
+function removeFromCatalog(
+  { dispatch, width }: Context,
+  call: IdCall,
+  nodes: readonly Pick<PoolNode, 'name'>[],
+) {
   return inParallel(nodes, width, async ({ name }) => {
     const body = { Node: name, [call.kind === 'service' ? 'ServiceID' : 'CheckID']: call.id };
     const response = await dispatch(internalRequest(call, 'PUT', '/v1/catalog/deregister', body));

@@ -31,6 +31,15 @@ interface Held {
   readonly namesakes: readonly Holder[];
   /** Agents that did not tell whether they have it too. */
   readonly unasked: readonly PoolNode[];
+  readonly leftBehind?: readonly LeftCopy[] | undefined;
+}
+
+/** The catalog's copy of an instance that a finished migration has left in Consul. No agent has it, and it may still be serving. */
+export interface LeftCopy {
+  /** Its node. */
+  readonly name: string;
+  /** With its node's address, if it has none. */
+  readonly instance: Instance;
 }
 
 /** The servers report it as floating. No holder is `assigned` if its agent is outside the pool. */
@@ -73,6 +82,7 @@ interface Absent {
   readonly evidence: 'catalog' | 'agents';
   /** A live agent outside the pool that has it. */
   readonly outsider?: string | undefined;
+  readonly leftBehind?: readonly LeftCopy[] | undefined;
 }
 
 /** No holder was found, but there may be one. */
@@ -109,7 +119,7 @@ interface LookupOptions {
 }
 
 /** One source's result. */
-interface Findings extends Pick<Local, 'holders' | 'unasked' | 'source'> {
+interface Findings extends Pick<Local, 'holders' | 'leftBehind' | 'unasked' | 'source'> {
   readonly placement?: Pick<Floating, 'isOtherCase'> | undefined;
   /** What the source proves if it has found nothing. */
   readonly ifNone: Absent | Unknown;
@@ -136,6 +146,7 @@ export async function locate(context: Context, call: IdCall, options: LookupOpti
     forbidden,
     holders: all,
     ifNone,
+    leftBehind,
     placement,
     source,
     unasked,
@@ -143,7 +154,7 @@ export async function locate(context: Context, call: IdCall, options: LookupOpti
   // Whether a registration may use the ID is for the agent to decide.
   if (forbidden !== undefined && call.action !== 'register') return forbidden;
   const holders = all.filter((holder) => isSelected(call, holder, placement !== undefined));
-  const held = { holders, namesakes: all.filter((holder) => !holders.includes(holder)), unasked };
+  const held = { holders, namesakes: all.filter((holder) => !holders.includes(holder)), unasked, leftBehind };
   if (placement !== undefined) return { kind: 'floating', ...held, ...placement };
   if (holders.length > 0) return { kind: 'local', ...held, source };
   if (!all.some(({ state }) => state === 'usable')) return ifNone;
@@ -161,6 +172,10 @@ export async function mayFloat(context: Context, call: IdCall): Promise<boolean>
 
 export function holdersOf(location: Location): readonly Holder[] {
   return 'holders' in location ? location.holders : [];
+}
+
+export function leftCopiesOf(location: Location): readonly LeftCopy[] {
+  return ('leftBehind' in location && location.leftBehind) || [];
 }
 
 /** `X-Proconsul-Assigned-Node` selects the floating service's current agent, or the named one if no placement is known. */
@@ -277,11 +292,19 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
     call.kind === 'check' && !call.id.startsWith('service:') && names.some((name) => name !== carrier);
   const isHidden = isFiltered(response) && !mayBeNodeCheck && !services.some(Boolean);
   const outsider = names.find((name) => pool.excluded?.has(name.toLowerCase()));
+  const marked =
+    Array.isArray(body.LeftBehind) && assignedNodeOf(call.request) === undefined ? body.LeftBehind : [];
+  const copies = marked.filter(isRecord).flatMap(({ Node, Address }): LeftCopy | [] => {
+    const { instance, name = '', role } = described.find((each) => each.name === Node) ?? {};
+    return instance && role === 'owner' ? { name, instance: { ...instance, Address: String(Address) } } : [];
+  });
+  const leftBehind = copies.length > 0 ? copies : undefined;
   return {
     ...NOTHING,
+    leftBehind,
     holders: ranked(call, holders),
     placement: carrier === undefined ? undefined : { isOtherCase: body.IsOtherCase === true },
-    ifNone: { kind: 'absent', evidence: 'catalog', outsider },
+    ifNone: { kind: 'absent', evidence: 'catalog', outsider, leftBehind },
     forbidden: isHidden ? { kind: 'forbidden' } : undefined,
     listed: described.filter(({ role }) => role === 'owner' || role === 'assigned').length,
     isUnique: names.length === 1 && !isFiltered(response),

@@ -82,6 +82,10 @@ export function mayBeRestored({ kind }: IdCall, names: string): string {
   return `Removed only from the catalog. These dead agents may restore the ${kind} if they return, so deregister it again then: ${names}`;
 }
 
+export function copiesKept(count: number): string {
+  return `The migration from Consul left ${count} ${count === 1 ? 'copy' : 'copies'} with this ID behind, which this request has not removed. Run "proconsul doctor".`;
+}
+
 export function outsidePool(name: string): string {
   return `Agent ${JSON.stringify(name)}, outside the gateway's pool, has this ID.`;
 }

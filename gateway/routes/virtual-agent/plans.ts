@@ -14,7 +14,15 @@ import type { PoolBackend } from '../../upstream/backend.ts';
 import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { nameOf } from './agents.ts';
 import { type Action, type IdCall, placedIdOf } from './call.ts';
-import { type Holder, holdersOf, type Location, type Unknown } from './lookup.ts';
+import { removedCopies, replacedCopies } from './left-copies.ts';
+import {
+  type Holder,
+  holdersOf,
+  type LeftCopy,
+  type Location,
+  leftCopiesOf,
+  type Unknown,
+} from './lookup.ts';
 import * as messages from './messages.ts';
 import type { Owner } from './owner-cache.ts';
 import { outlineOf } from './registration-body.ts';
@@ -38,6 +46,8 @@ export interface Remove {
   readonly kind: 'remove';
   readonly targets: readonly Target[];
   readonly deadNodes: readonly PoolNode[];
+  /** Removed from the catalog too. */
+  readonly copies: readonly LeftCopy[];
   readonly warnings: readonly string[];
 }
 
@@ -165,14 +175,16 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
   if (call.kind === 'check' && isUnserved(location)) return RETRY;
 
   const deadNodes = deadNodesOf(location);
+  const copies = outsidersOf(location).length > 0 ? [] : removedCopies(location);
+  warnings.push(...keptCopyWarnings(location, copies));
   const targets = worthTrying(location).map(
     ({ node, role }): Target =>
       role === 'assigned'
         ? { node, ifSilent: 'retry', mayLag: call.kind === 'check' && mayLag(location) }
         : { node, ifSilent: role === 'owner' ? 'report' : 'wait', isLocal: isKnownNotToFloat(location) },
   );
-  if (targets.length + deadNodes.length > 0 && !isUnserved(location))
-    return { kind: 'remove', targets, deadNodes, warnings };
+  if (targets.length + deadNodes.length + copies.length > 0 && !isUnserved(location))
+    return { kind: 'remove', targets, deadNodes, copies, warnings };
 
   // Another agent removes the floating service, or gives its own response for an unknown ID.
   const usual = chooseSubstitute(call, location, view);
@@ -180,7 +192,7 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
   const node = suspects.find((each) => each === usual) ?? suspects[0] ?? usual;
   if (node === undefined) return RETRY;
   if (view.backend.kind === 'consul' && mayBeOnUnlistedAgent(location)) warnings.push(messages.ONLY_LISTED);
-  return { kind: 'remove', targets: [{ node, ifSilent: 'retry' }, ...targets], deadNodes, warnings };
+  return { kind: 'remove', targets: [{ node, ifSilent: 'retry' }, ...targets], deadNodes, copies, warnings };
 }
 
 /** Updates the ID where it is, and otherwise places it. */
@@ -189,12 +201,14 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
   const inPlaceOf = isUnserved(location) ? { node: assignedOf(location)?.node } : undefined;
   // A replayed registration stays with the agent of the first attempt.
   const isCached = !view.mayBeReplay && inPlaceOf === undefined;
-  const plan = { kind: 'register', inPlaceOf, deadNodes: deadNodesOf(location) } as const;
+  const copies = replacedCopies(call, location);
+  const plan = { kind: 'register', inPlaceOf, deadNodes: deadNodesOf(location), copies } as const;
+  const common = [...keptCopyWarnings(location, copies), ...unaskedWarnings(view)];
   const targets = usableIn(location).map((holder) => ({
     ...replaceable(holder),
     owner: isCached ? ownerOf(location, holder.node) : undefined,
   }));
-  if (targets.length > 0) return { ...plan, targets, warnings: unaskedWarnings(view) };
+  if (targets.length > 0) return { ...plan, targets, warnings: common };
 
   const node = chooseSubstitute(call, location, view, call.needs);
   if (node === undefined) return RETRY;
@@ -205,7 +219,7 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
   const warnings = [
     ...outsidersOf(location).map(messages.secondInstance),
     ...mistakes.map(({ Text }) => Text),
-    ...unaskedWarnings(view),
+    ...common,
   ];
   return { ...plan, targets: [{ node, ifSilent: 'retry', owner }], warnings };
 }
@@ -395,6 +409,11 @@ function ownerOf(location: Location, node: PoolNode): Owner {
 
 function warningsOf(location: Location, view: View): string[] {
   return [...outsidersOf(location).map(messages.outsidePool), ...unaskedWarnings(view)];
+}
+
+function keptCopyWarnings(location: Location, removed: readonly LeftCopy[]): string[] {
+  const kept = leftCopiesOf(location).length - removed.length;
+  return kept > 0 ? [messages.copiesKept(kept)] : [];
 }
 
 function unaskedWarnings({ unaskedNames }: View): string[] {

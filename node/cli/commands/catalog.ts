@@ -1,4 +1,4 @@
-/** `catalog`: lists datacenters, nodes and services. */
+/** `catalog`: lists datacenters, nodes and services, and removes instances that have no agent. */
 
 import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { Node, ServiceNode } from '../../../shared/model/catalog.ts';
@@ -94,12 +94,30 @@ const services = clientCommand({
   },
 });
 
+const deregister = clientCommand({
+  synopsis: 'Removes an instance that has no agent',
+  usage: `Usage: proconsul catalog deregister -node=NAME -service-id=ID [options]
+
+  Removes an instance and its checks from the catalog, such as an external
+  service or a copy that a migration has left behind. An agent would register
+  its own instance again: use "proconsul services deregister" for those.`,
+  flags: { node: text('Name of the node.'), 'service-id': text('ID of the instance.') },
+  maxArgs: 0,
+  async run({ client, flags: { node: Node, 'service-id': ServiceID } }) {
+    // Without an ID, the request would remove the whole node.
+    if (Node === '' || ServiceID === '') throw new Error('Both -node and -service-id are required.');
+    const removed = client.write('PUT', '/v1/catalog/deregister', {}, { Node, ServiceID });
+    await withErrorPrefix(`Error deregistering service ${JSON.stringify(ServiceID)}`, removed);
+    return `Deregistered service: ${ServiceID}\n`;
+  },
+});
+
 export const command: CommandGroup = {
   kind: 'group',
   synopsis: 'Lists datacenters, nodes and services',
   usage:
     'Usage: proconsul catalog <subcommand> [options] [args]\n\n  Reads the catalog, where the servers record every node and service.',
-  commands: { datacenters, nodes, services },
+  commands: { datacenters, deregister, nodes, services },
 };
 
 /** The tags of all instances of each service. */

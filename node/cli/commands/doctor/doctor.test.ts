@@ -388,6 +388,7 @@ describe('doctor', () => {
       'GET /v1/catalog/nodes': {
         body: HEALTHY.members.map(({ Addr, Name }) => ({ Node: Name, Address: Addr })),
       },
+      'GET /v1/health/state/any': { body: [] },
       'GET /v1/health/state/passing': { body: HEALTHY.members.map(({ Name }) => ({ Node: Name })) },
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
       'GET /v1/internal/proconsul/conditions': { body: [] },

@@ -10,6 +10,7 @@ import { type ApiClient, createApiClient } from '../../../cli-runtime/api-client
 import type { CliIo } from '../../../cli-runtime/io.ts';
 import { isPoolRestricted } from '../../../lib/restricted-pool.ts';
 import { importerState } from '../../../migration/importer-state.ts';
+import { readLeftBehind } from '../../../migration/left-behind.ts';
 import { CLIENT_FLAGS } from '../../client-command.ts';
 import { bool, command as defineCommand, list, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
@@ -215,7 +216,7 @@ async function collectFacts(
       ? undefined
       : await orSkipped('the health of services', readOutages(client, io.clock.nowMs()));
   if (outages?.isFiltered) unseen.push('the health of the services that the token cannot read');
-  const [autopilot, catalogDrift, hostBound, brokenLinks, large, importer, failingLookups] =
+  const [autopilot, catalogDrift, hostBound, brokenLinks, large, importer, leftBehind, failingLookups] =
     leader === ''
       ? []
       : await Promise.all([
@@ -231,6 +232,7 @@ async function collectFacts(
           ),
           orSkipped('DNS answer sizes', readLargeServices(client, target.self.DebugConfig)),
           orSkipped('the migration from Consul', importerState(client, io)),
+          orSkipped('instances left in Consul', readLeftBehind(client)),
           orSkipped('lookups of services', readFailingLookups(client, [...(outages?.down.keys() ?? [])])),
         ]);
   const quorum = await quorumFacts(client, leader, orSkipped);
@@ -292,6 +294,7 @@ async function collectFacts(
       brokenLinks,
       largeServices: large?.messages,
       importer,
+      leftBehind,
       downServices: outages && [...outages.down.values()],
       failingLookups,
       load,

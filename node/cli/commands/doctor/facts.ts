@@ -10,6 +10,7 @@ import type { GatewayCondition } from '../../../../shared/model/member-report.ts
 import type { UnknownHealth } from '../../../../shared/model/unknown-health.ts';
 import type { MetricsReport } from '../../../lib/metric-reports.ts';
 import type { ImporterState } from '../../../migration/importer-state.ts';
+import type { LeftInstance } from '../../../migration/left-behind.ts';
 import type { RaftServer } from './voters.ts';
 
 /** Values of a member's `Status`. */
@@ -132,6 +133,7 @@ export interface ClusterFacts {
   readonly failedDatacenters?: readonly string[] | undefined;
   readonly replication?: ReplicationStatus | undefined;
   readonly importer?: ImporterState | undefined;
+  readonly leftBehind?: readonly LeftInstance[] | undefined;
   /** Undefined if the autopilot state could not be read. */
   readonly autopilot:
     | {

@@ -35,7 +35,7 @@ import {
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
-import { IMPORTER_STOPPED, KEYS_NOT_MOVED, MIGRATION_CONFLICT } from './migration.ts';
+import { IMPORTER_STOPPED, KEYS_NOT_MOVED, LEFT_IN_CONSUL, MIGRATION_CONFLICT } from './migration.ts';
 import { SERVICE_DOWN } from './outages.ts';
 import { REGISTRATION_MISTAKE } from './registrations.ts';
 import { BOOTSTRAP_LEFT_ON, DEV_MODE, HOSTNAMES_IN_METRICS, LEAVES_ON_STOP } from './risky-settings.ts';
@@ -116,6 +116,7 @@ const ALL: readonly FindingKind[] = [
   HOSTNAMES_IN_METRICS,
   CALLER_OVERLOAD,
   SERVICE_DOWN,
+  LEFT_IN_CONSUL,
   AGENT_NEVER_REACHED,
   CONSUMERS_DOWN,
   UNKNOWN_NAME,

@@ -1,5 +1,6 @@
 /** The findings about a migration from Consul. */
 
+import { describeLeft, removalCommand } from '../../../migration/left-behind.ts';
 import { type ClusterFacts, gauge } from './facts.ts';
 import { capped, type FindingKind } from './finding.ts';
 
@@ -27,6 +28,20 @@ export const MIGRATION_CONFLICT: FindingKind = {
   remedy:
     'Stop the writer, then give the item the same value in both clusters or delete it. See docs/guides/moving-from-consul.md.',
   find: ({ importer }) => capped(importer?.problems ?? []),
+};
+
+export const LEFT_IN_CONSUL: FindingKind = {
+  name: 'left-in-consul',
+  severity: 'warning',
+  when: '`import -finish` has left an instance behind in Consul. Its copy keeps its last health status, even after the instance stops.',
+  remedy:
+    'Register the instance in this cluster, or remove its copy once it has stopped. See docs/guides/moving-from-consul.md.',
+  find: ({ leftBehind = [] }) =>
+    capped(
+      leftBehind.map(
+        (each) => `${describeLeft(each)} is no longer updated. To remove it: ${removalCommand(each)}`,
+      ),
+    ),
 };
 
 export const KEYS_NOT_MOVED: FindingKind = {

@@ -71,7 +71,7 @@ export const command = clientCommand({
   maxArgs: 1,
   async run({ args, client, flags, io }) {
     const [at] = args;
-    if (at === undefined && flags.finish && flags.force) return finishWithoutSource(client);
+    if (at === undefined && flags.finish && flags.force) return finishWithoutSource(client, io.clock);
     if (at === undefined) throw new Error('Missing SOURCE argument');
     const parts = partsOf(flags.only, ALL_PARTS);
     const old = await oldSource(at, flags, io);

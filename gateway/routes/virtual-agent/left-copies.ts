@@ -1,0 +1,53 @@
+/**
+ * Decides which of the copies that a migration has left behind a write removes. No agent would restore one, and its
+ * instance may still be serving, so a copy stays unless the write can mean no other instance.
+ */
+
+import type { IdCall } from './call.ts';
+import { goField } from './json-members.ts';
+import {
+  holdersOf,
+  type Instance,
+  instanceOf,
+  type LeftCopy,
+  type Location,
+  leftCopiesOf,
+} from './lookup.ts';
+import { fieldOf } from './registration-body.ts';
+
+/** Every host has these addresses, so they identify none. */
+const ANY_HOST = /^(?:|localhost|127\.[\d.]+|0\.0\.0\.0|::1?)$/i;
+
+/** The copies of the instance that is being registered. */
+export function replacedCopies({ body, id }: IdCall, location: Location): LeftCopy[] {
+  const copies = leftCopiesOf(location);
+  if (copies.length === 0) return [];
+  const [Service, Address] = [fieldOf(body, 'Name'), fieldOf(body, 'Address')];
+  const registered = instanceOf({ ID: id, Service, Address, Port: goField(body, 'Port') ?? 0 });
+  return copies.filter(({ instance }) => isSameInstance(instance, registered));
+}
+
+/** The copies of the agents' instances that are being deregistered. Without any, all copies if they are of one instance. */
+export function removedCopies(location: Location): readonly LeftCopy[] {
+  const copies = leftCopiesOf(location);
+  if (!isHeld(location)) return hasOnlyRivalCopies(location) ? [] : copies;
+  return copies.filter((copy) =>
+    holdersOf(location).some(({ instance }) => instance && isSameInstance(instance, copy.instance)),
+  );
+}
+
+/** Whether no agent has the ID, and the copies are of different instances. */
+export function hasOnlyRivalCopies(location: Location): boolean {
+  const [first, ...others] = leftCopiesOf(location);
+  if (first === undefined || isHeld(location)) return false;
+  return others.some(({ instance }) => !isSameInstance(instance, first.instance));
+}
+
+function isHeld(location: Location): boolean {
+  return location.kind === 'floating' || holdersOf(location).some(({ role }) => role !== 'hidden');
+}
+
+function isSameInstance(a: Instance, b: Instance): boolean {
+  const isSamePlace = a.Address.toLowerCase() === b.Address.toLowerCase() && a.Port === b.Port;
+  return a.Service === b.Service && isSamePlace && !ANY_HOST.test(a.Address);
+}

@@ -1,0 +1,68 @@
+/** The copies of instances whose agents are still in Consul when the migration ends. Nothing updates them afterwards. */
+
+import { LEFT_BEHIND, PLACEHOLDER_CHECK } from '../../shared/model/instance-state.ts';
+import type { ApiClient } from '../cli-runtime/api-client.ts';
+import { printable } from '../cli-runtime/table.ts';
+import { hasAgent, hasCheck } from './plans/placeholder-node.ts';
+import { type Fields, list } from './sources/contents.ts';
+
+/** An instance of a node that `markLeftBehind` has marked. */
+export interface LeftInstance {
+  readonly node: string;
+  readonly id: string;
+}
+
+/** Bounds the requests of `doctor`, which lists fewer. */
+const MAX_READ_NODES = 32;
+
+/** @param nodes this cluster's catalog @returns the nodes that stand for an agent of Consul */
+export function placeholdersIn(nodes: readonly Fields[]): Fields[] {
+  return nodes.filter((node) => hasCheck(node, PLACEHOLDER_CHECK) && !hasAgent(node));
+}
+
+/** Changes no status, tag or metadata, because the instances may still be serving. */
+export async function markLeftBehind(client: ApiClient, placeholders: readonly Fields[]): Promise<void> {
+  for (const { Node, Checks } of placeholders) {
+    const { Name, Output, Status } = list(Checks).find(({ CheckID }) => CheckID === PLACEHOLDER_CHECK) ?? {};
+    const Check = { CheckID: PLACEHOLDER_CHECK, Name, Notes: LEFT_BEHIND, Output, Status };
+    await client.write('PUT', '/v1/catalog/register', {}, { Node, SkipNodeUpdate: true, Check });
+  }
+}
+
+export async function readLeftBehind(client: ApiClient): Promise<LeftInstance[]> {
+  const filter = `CheckID == "${PLACEHOLDER_CHECK}" or CheckID == "serfHealth"`;
+  const checks = list(await client.get<Fields[] | null>('/v1/health/state/any', { filter }));
+  const agents = new Set(
+    checks.flatMap(({ CheckID, Node }) => (CheckID === PLACEHOLDER_CHECK ? [] : [Node])),
+  );
+  const left: LeftInstance[] = [];
+  let nodes = 0;
+  for (const { Node, Notes } of checks) {
+    if (Notes !== LEFT_BEHIND || agents.has(Node)) continue;
+    const path = `/v1/catalog/node-services/${encodeURIComponent(String(Node))}`;
+    const instances = instancesOf({ ...(await client.get<Fields | null>(path)), Node });
+    left.push(...instances);
+    if (instances.length > 0 && ++nodes >= MAX_READ_NODES) break;
+  }
+  return left;
+}
+
+/** Omits the entry that Consul's leader keeps for each server. */
+export function instancesOf({ Node, Services }: Fields): LeftInstance[] {
+  return list(Services).flatMap(({ ID, Service }) =>
+    Service === 'consul' ? [] : { node: String(Node), id: String(ID) },
+  );
+}
+
+export function describeLeft({ id, node }: LeftInstance): string {
+  return printable(`${JSON.stringify(id)} on ${node}`);
+}
+
+/** One instance at a time: removing the node would also remove what was registered on it here. */
+export function removalCommand({ id, node }: LeftInstance): string {
+  return printable(`proconsul catalog deregister -node=${quoted(node)} -service-id=${quoted(id)}`);
+}
+
+function quoted(word: string): string {
+  return /^[\w.:@/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
