@@ -40,7 +40,13 @@ export function watchOwnFaults(
   const hasLostLines = recentLosses(() => counters.lostLines.get('dropped'), clock);
   const probes = repeat(clock, INTERVAL_MS, async () => {
     note('dns-token-rejected', settings.dnsListen !== 'none' && (await isRejected(live, settings.dnsToken)));
-    const responded = pool.unreachable().map(({ hasResponded }) => hasResponded);
+    note(
+      'certificate-refused',
+      pool.unreachable().some((node) => node.refusesCertificate && !node.hasResponded),
+    );
+    const responded = pool
+      .unreachable()
+      .flatMap((node) => (node.refusesCertificate && !node.hasResponded ? [] : node.hasResponded));
     note('agent-unreachable', responded.includes(true));
     // Such an agent may be closed to gateways on purpose.
     note('agent-never-reached', responded.includes(false));

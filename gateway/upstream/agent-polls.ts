@@ -1,6 +1,7 @@
 /** Requests the pool's listing from agents, and records in the pool whether they responded. */
 
 import type { Clock } from '../../shared/env.ts';
+import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, isUnknownToken, NO_BODY } from '../http/message.ts';
 import { admits } from './circuit-breaker.ts';
@@ -53,6 +54,8 @@ const POLL_TIMEOUT_MS = 2000;
 const HEDGE_AFTER_MS = 400;
 /** Client agents ask a server for the leader, so more of them would not find one either. */
 const MAX_POLLED_CLIENTS = 3;
+/** OpenSSL's texts for the TLS alerts by which a peer refuses a certificate (RFC 8446, section 6.2). */
+const CERTIFICATE_ALERT = /alert (?:(?:bad|unsupported) certificate|certificate \w+|unknown ca)/;
 
 /**
  * Polls the leader, then the other agents, until a listing shows a leader. A partitioned agent sees none and
@@ -166,13 +169,25 @@ export async function probe(node: PoolNode, options: PollOptions): Promise<void>
   }
 }
 
+/** Logs the first refusal. */
+function noteCertificateAlert(node: PoolNode | undefined, error: unknown, logger: Logger): void {
+  if (node?.refusesCertificate !== false || !CERTIFICATE_ALERT.test(messageOf(error))) return;
+  node.refusesCertificate = true;
+  logger.error(
+    "an agent refuses this gateway's client certificate, or requires one: set GATEWAY_NODES_CERT and GATEWAY_NODES_KEY (-nodes-cert, -nodes-key) to a certificate from the agents' CA",
+    { node: node.name, url: node.url, error: CERTIFICATE_ALERT.exec(messageOf(error))?.[0] },
+  );
+}
+
 /** Sends the gateway's own short requests. */
 export function getter(
   {
+    logger,
+    pool,
     roundTrips,
     token,
     transport,
-  }: Pick<PollOptions, 'token' | 'transport'> & { readonly roundTrips?: RoundTrips },
+  }: Pick<PollOptions, 'token' | 'transport'> & Partial<Pick<Polling, 'logger' | 'pool' | 'roundTrips'>>,
   more: HeaderList = [],
 ): Get {
   const headers = [...credentials(token), ...more];
@@ -187,9 +202,17 @@ export function getter(
         isBlockingQuery: false,
         timeoutMs: POLL_TIMEOUT_MS + (roundTrips?.takeTimeoutAllowanceMs() ?? 0),
       })
-      .catch((cause: unknown) => {
-        if (cause instanceof UpstreamError && cause.kind === 'timeout') roundTrips?.noteTimeout();
-        // As an `UpstreamError`, it would count against the agent.
-        throw isOverLimit(cause) ? new Error('the pool cannot be polled', { cause }) : cause;
-      });
+      .then(
+        (response) => {
+          const node = pool?.byUrl(url);
+          if (node !== undefined) node.refusesCertificate = false;
+          return response;
+        },
+        (cause: unknown) => {
+          if (logger !== undefined) noteCertificateAlert(pool?.byUrl(url), cause, logger);
+          if (cause instanceof UpstreamError && cause.kind === 'timeout') roundTrips?.noteTimeout();
+          // As an `UpstreamError`, it would count against the agent.
+          throw isOverLimit(cause) ? new Error('the pool cannot be polled', { cause }) : cause;
+        },
+      );
 }

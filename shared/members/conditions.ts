@@ -65,7 +65,7 @@ export const GATEWAY_FINDINGS = {
     severity: 'warning',
     when: "A gateway has not reached a live agent since it started, so its `/v1/agent` lists omit that agent's services.",
     remedy:
-      "The gateway's log names the agent. Unless it is closed to gateways on purpose, check the route to its HTTP port.",
+      "The gateway's log names the agent. Unless it is closed to gateways on purpose, check the gateway's client certificate and the route to the agent's HTTP port.",
   },
   'ambiguous-writes': {
     severity: 'warning',
@@ -113,6 +113,11 @@ export const GATEWAY_CONDITIONS = {
     ...STATE,
     finding: 'agent-never-reached',
     text: 'a live agent has never responded to it',
+  },
+  'certificate-refused': {
+    ...STATE,
+    finding: 'agent-never-reached',
+    text: 'a live agent refuses its client certificate or requires one; set GATEWAY_NODES_CERT and GATEWAY_NODES_KEY',
   },
   'log-lines-lost': { ...STATE, finding: 'log-lines-lost', text: 'log lines were lost' },
   'descriptors-low': {
