@@ -9,13 +9,13 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../../launch/programs.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { HUB_ADDRESS, Network, serverAddress } from '../../chaos/network.ts';
 import { doctorRule } from '../../doctor-rule/processes.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, findConsul } from '../../e2e/tools.ts';
+import { installPrograms } from './migration-programs.ts';
 
 const consul = findConsul();
 const [
@@ -40,13 +40,6 @@ const SERVICES = [...MACHINES.map((name) => `web-${name}`), 'floating'];
 const [OLD, NEW] = [serverAddress(0), serverAddress(1)];
 const OLD_TOKEN = '11111111-1111-1111-1111-111111111111';
 const APP_TOKEN = '22222222-2222-2222-2222-222222222222';
-/** With `env`, `move` does not take the `systemctl` below for systemd's. */
-const SERVICE_FLAGS = ['consul', 'proconsul']
-  .map(
-    (name) =>
-      `-start-${name}='env systemctl enable --now ${name}' -stop-${name}='systemctl disable --now ${name}'`,
-  )
-  .join(' ');
 /** For probes that start a program. */
 const POLL_MS = 1000;
 
@@ -146,30 +139,7 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
 
   beforeAll(async () => {
     network = Network.create(HOSTS.length);
-    mkdirSync(at('bin'));
-    const program = (name, script) =>
-      writeFileSync(at('bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-    program('consul', `exec ${consul} "$@"`);
-    program('proconsul-gateway', `exec ${process.execPath} ${GATEWAY_PROGRAM} -listen=0.0.0.0:8500 "$@"`);
-    // The machines share a file system, so each has its own directories.
-    program(
-      'proconsul',
-      `command=$1; shift
-      case $command in
-        move) set -- -consul-config=$HOST/consul.d -config-dir=$HOST/proconsul.d -data-dir=$HOST/proconsul ${SERVICE_FLAGS} "$@";;
-        init) set -- -data-dir=${at('new/data')} "$@";;
-        import) echo $$ >${at('import.pid')};;
-      esac
-      exec ${process.execPath} ${AGENT_PROGRAM} $command "$@"`,
-    );
-    program(
-      'systemctl',
-      `case $1 in
-        enable) env -i PATH="$PATH" setsid $3 agent -config-dir=$HOST/$3.d >>$HOST/log 2>&1 & echo $! >$HOST/$3.pid;;
-        disable) [ -f $HOST/$3.pid ] || exit 0; pid=$(cat $HOST/$3.pid); rm $HOST/$3.pid; kill $pid 2>/dev/null
-          while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done;;
-      esac`,
-    );
+    installPrograms(folder.path, consul, '-listen=0.0.0.0:8500');
     writeFileSync(at('old.token'), OLD_TOKEN);
     const plain = 'unset CONSUL_HTTP_TOKEN_FILE CONSUL_CACERT';
     await run(
