@@ -3,9 +3,13 @@
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { NS_PER_MS } from '../../../shared/formats/durations.ts';
+import { absentMachineOutput } from '../../../shared/instances/machine-checks.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, type ReapCandidate, servicesToReap } from '../checks/reaper.ts';
 import type { LocalState } from '../local/local-state.ts';
+
+/** Nobody can confirm the failure on a machine without an agent, so its services stay for as long as Consul keeps a failed node. */
+const ABSENT_MACHINE_MS = 72 * 3_600_000;
 
 export interface ServiceReaperOptions {
   readonly env: Env;
@@ -19,6 +23,8 @@ export interface ServiceReaperOptions {
 export class ServiceReaper {
   readonly #options: ServiceReaperOptions;
   #timer: Timer | undefined;
+  /** Monotonic times, by the ID of each check that waits for its machine. */
+  #absentSinceMs = new Map<string, number>();
 
   constructor(options: ServiceReaperOptions) {
     this.#options = options;
@@ -27,9 +33,11 @@ export class ServiceReaper {
   start(): void {
     const { confirm, env, state } = this.#options;
     this.#timer = repeat(env.clock, REAP_INTERVAL_MS, () => {
-      for (const [service, check] of servicesToReap(this.#candidates(), env.clock.monotonicMs()))
+      const nowMs = env.clock.monotonicMs();
+      for (const [service, check] of servicesToReap(this.#candidates(), nowMs))
         if (state.service(service)?.floating === undefined) void this.reap(check);
         else confirm(check);
+      for (const check of servicesToReap(this.#withoutMachine(nowMs), nowMs).values()) void this.reap(check);
     });
   }
 
@@ -49,6 +57,26 @@ export class ServiceReaper {
     } catch (error) {
       const fields = { service, check, error: messageOf(error) };
       log.error('unable to deregister service after check has been critical for too long', fields);
+    }
+  }
+
+  *#withoutMachine(nowMs: number): Iterable<ReapCandidate> {
+    const { state } = this.#options;
+    const before = this.#absentSinceMs;
+    this.#absentSinceMs = new Map();
+    for (const [checkId, { check, forbidden }] of state.checkRecords()) {
+      const afterNs = forbidden?.DeregisterCriticalServiceAfter ?? 0;
+      if (afterNs <= 0) continue;
+      const { Output, ServiceID: serviceId } = check;
+      if (Output !== absentMachineOutput(state.service(serviceId)?.service.Address ?? '')) continue;
+      const criticalSinceMs = before.get(checkId) ?? nowMs;
+      this.#absentSinceMs.set(checkId, criticalSinceMs);
+      yield {
+        checkId,
+        serviceId,
+        criticalSinceMs,
+        deregisterAfterMs: Math.max(afterNs / NS_PER_MS, ABSENT_MACHINE_MS),
+      };
     }
   }
 
