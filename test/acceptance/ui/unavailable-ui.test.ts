@@ -148,10 +148,8 @@ for (const [product, start] of [
           either('Past failures, recent changes', 'All changes'),
           either('outdated statuses: not available with Consul', 'Critical instances'),
         );
-        if (isConsul)
-          expect((await browser.page.textContent('main')).match(/not available with Consul/g)).toHaveLength(
-            1,
-          );
+        const overview = await browser.page.evaluate<string>(`document.querySelector('main').textContent`);
+        expect(overview.split('not available with Consul')).toHaveLength(isConsul ? 2 : 1);
         expect(await violations(browser.page)).toEqual([]);
         await visit(who, 'services', 'db', lacking('Removed services', '0.6.0'));
         await visit(
