@@ -6,8 +6,8 @@ import { findHeader, type Incoming } from './message.ts';
 
 const EMPTY_BODY = new Uint8Array(0);
 
-/** Limit on draining an oversized body. Beyond it, the connection is closed. */
-const MAX_DRAIN_BYTES = 16 * 1024 * 1024;
+/** Limit on draining an oversized body, as in a gateway. Beyond it, the connection is closed and the response may be lost. */
+const MAX_DRAIN_BYTES = 64 * 1024 * 1024;
 
 /**
  * Limit on the bodies of all unfinished requests, so that slow clients or servers cannot exhaust memory. Above it, only small
