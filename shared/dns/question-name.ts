@@ -75,7 +75,13 @@ export function parseQueryName(wire: Uint8Array, type: number, zones: Zones): Pa
   if (inside.length > 0) {
     const apexAt = labels.length - Math.max(...inside);
     const apex = nameFromWire(wire.subarray(name.starts[apexAt]));
-    return { name, target: parseZoneLabels(labels.slice(0, apexAt), type, zones.datacenter), apex };
+    const own = labels.slice(0, apexAt);
+    const target = parseZoneLabels(own, type, zones.datacenter);
+    return {
+      name,
+      target: target.kind === 'enterprise' && hasSearchDomain(own, zones) ? INVALID : target,
+      apex,
+    };
   }
   return { name, target: readOutside(labels, type, zones), apex: undefined };
 }
@@ -86,6 +92,11 @@ export function isInsideZones(wire: Uint8Array, zones: Zones): boolean {
   return [zones.domain, zones.altDomain].some(
     (zone) => zone.length > 0 && labels.length > zone.length && endsWith(labels, zone),
   );
+}
+
+/** A search list makes `web.service.consul.dc1.consul` of a full name. Some resolvers stop searching at a SERVFAIL. */
+function hasSearchDomain(labels: readonly string[], { domain, altDomain, datacenter }: Zones): boolean {
+  return [domain, altDomain].some((zone) => zone.length > 0 && endsWith(labels, [...zone, datacenter]));
 }
 
 function readOutside(labels: readonly string[], type: number, zones: Zones): QueryTarget {
