@@ -178,15 +178,28 @@ test.each(['sd', 'health'])(
   },
 );
 
+const refusePartitions = (node, request, response) =>
+  /partition/.test(request.url + request.rawHeaders.join().toLowerCase())
+    ? Boolean(response.writeHead(400).end('Partitions are a Consul Enterprise feature'))
+    : serve(node, request, response);
+
 test('a scrape of the default partition works where agents refuse partitions', async () => {
-  pool.override = (node, request, response) =>
-    /partition/.test(request.url + request.rawHeaders.join().toLowerCase())
-      ? Boolean(response.writeHead(400).end('Partitions are a Consul Enterprise feature'))
-      : serve(node, request, response);
+  pool.override = refusePartitions;
   const statusOf = async (selector, value) =>
     (await send('/v1/prometheus/sd?service=community', [['', selector, value]])).status;
   for (const selector of SELECTORS.partition)
     expect([await statusOf(selector, 'default'), await statusOf(selector, 'red')]).toEqual([200, 400]);
+  pool.override = serve;
+});
+
+test('a watch with the header of the default partition works where agents refuse partitions', async () => {
+  pool.override = refusePartitions;
+  const statusOf = async (value) => {
+    const response = await send('/v1/watch?health=community', [['', 'x-consul-partition', value]]);
+    await response.body.cancel();
+    return response.status;
+  };
+  expect([await statusOf('default'), await statusOf('red')]).toEqual([200, 400]);
   pool.override = serve;
 });
 

@@ -7,8 +7,22 @@ import { PREFETCH_MS } from '../../../shared/http/permission-epoch.ts';
 import { credentialHash } from '../../cache/cache-key.ts';
 import { inBatches } from '../../cache/coalesce.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
-import { EMPTY, type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
-import { CLUSTER_PARTS, callerHeaders, scopeHeadersKey, scopeOf, scopePairs } from '../../http/scope.ts';
+import {
+  EMPTY,
+  type HeaderList,
+  headerOf,
+  textResponse,
+  type UpstreamResponse,
+  withoutHeaders,
+} from '../../http/message.ts';
+import {
+  CLUSTER_PARTS,
+  callerHeaders,
+  partOf,
+  scopeHeadersKey,
+  scopeOf,
+  scopePairs,
+} from '../../http/scope.ts';
 import { hashed } from '../../http/secrets.ts';
 import { splitTarget, withoutQuery } from '../../http/target.ts';
 import type { Dispatch } from '../../upstream/request.ts';
@@ -47,6 +61,7 @@ export interface ChangesOptions {
  * and a snapshot is sent.
  */
 const CATCH_UP_MS = 2000;
+const PARTITION_HEADER: ReadonlySet<string> = new Set(['x-consul-partition']);
 
 export function createChanges(options: ChangesOptions): Changes {
   const { clock } = options;
@@ -92,44 +107,51 @@ export function createChanges(options: ChangesOptions): Changes {
     if (options.lingerMs === 0) dropIdle(0);
   };
 
+  const open: Changes['open'] = async ({ method, target, headers }) => {
+    if (method !== 'GET' && method !== 'HEAD') return notAllowed(method);
+    const { query } = splitTarget(target);
+    const topics = parseTopics(query);
+    const seen = seenIndexes(query, headers, topics);
+    const sinceMs = await options.tokens.since({ target, headers });
+    const nowMs = clock.monotonicMs();
+    // Outside an epoch, only streams that open at about the same time share a feed.
+    const epoch =
+      sinceMs !== undefined && sinceMs <= nowMs
+        ? `since ${sinceMs}`
+        : `at ${Math.floor(nowMs / PREFETCH_MS)}`;
+    if (isStopped) return textResponse(503, 'The gateway is stopping.');
+    const sent = callerHeaders(headers);
+    const held = topics.flatMap((topic) => hold(topic, sent, epoch) ?? []);
+    const refused = async (): Promise<UpstreamResponse | undefined> => {
+      if (held.length < topics.length) return textResponse(503, TOO_MANY);
+      const isKnown = ({ history, problem }: Feed) => history.seq > 0 || problem !== undefined;
+      await Promise.all(held.map((feed) => feed.until(() => isKnown(feed), Number.POSITIVE_INFINITY)));
+      return held.find(({ history }) => history.seq === 0)?.problem;
+    };
+    const refusal = await refused();
+    if (refusal !== undefined || method === 'HEAD') {
+      release(held);
+      return refusal ?? { status: 200, headers: EVENT_STREAM_HEADERS, body: EMPTY };
+    }
+    // The client's previous gateway may have been ahead.
+    await Promise.all(
+      held.map((feed, i) => feed.until(() => feed.history.index >= (seen[i] ?? 0), CATCH_UP_MS)),
+    );
+    const positions = held.map((feed, i) => startAt(feed, seen[i] ?? 0));
+    const stream = openStream(idPrefix(topics, headers), positions, () => {
+      streams.delete(stream);
+      release(held);
+    });
+    streams.add(stream);
+    return { status: 200, headers: EVENT_STREAM_HEADERS, body: stream.body };
+  };
+
   return {
-    open: async ({ method, target, headers }) => {
-      if (method !== 'GET' && method !== 'HEAD') return notAllowed(method);
-      const { query } = splitTarget(target);
-      const topics = parseTopics(query);
-      const seen = seenIndexes(query, headers, topics);
-      const sinceMs = await options.tokens.since({ target, headers });
-      const nowMs = clock.monotonicMs();
-      // Outside an epoch, only streams that open at about the same time share a feed.
-      const epoch =
-        sinceMs !== undefined && sinceMs <= nowMs
-          ? `since ${sinceMs}`
-          : `at ${Math.floor(nowMs / PREFETCH_MS)}`;
-      if (isStopped) return textResponse(503, 'The gateway is stopping.');
-      const sent = callerHeaders(headers);
-      const held = topics.flatMap((topic) => hold(topic, sent, epoch) ?? []);
-      const refused = async (): Promise<UpstreamResponse | undefined> => {
-        if (held.length < topics.length) return textResponse(503, TOO_MANY);
-        const isKnown = ({ history, problem }: Feed) => history.seq > 0 || problem !== undefined;
-        await Promise.all(held.map((feed) => feed.until(() => isKnown(feed), Number.POSITIVE_INFINITY)));
-        return held.find(({ history }) => history.seq === 0)?.problem;
-      };
-      const refusal = await refused();
-      if (refusal !== undefined || method === 'HEAD') {
-        release(held);
-        return refusal ?? { status: 200, headers: EVENT_STREAM_HEADERS, body: EMPTY };
-      }
-      // The client's previous gateway may have been ahead.
-      await Promise.all(
-        held.map((feed, i) => feed.until(() => feed.history.index >= (seen[i] ?? 0), CATCH_UP_MS)),
-      );
-      const positions = held.map((feed, i) => startAt(feed, seen[i] ?? 0));
-      const stream = openStream(idPrefix(topics, headers), positions, () => {
-        streams.delete(stream);
-        release(held);
-      });
-      streams.add(stream);
-      return { status: 200, headers: EVENT_STREAM_HEADERS, body: stream.body };
+    open: async (request) => {
+      const response = await open(request);
+      if (response.status !== 400 || partOf('partition', '', request.headers) !== 'default') return response;
+      // Agents without partitions refuse even this one, which is all that they have.
+      return open({ ...request, headers: withoutHeaders(request.headers, PARTITION_HEADER) });
     },
     size: () => ({ feeds: feeds.size, streams: streams.size, bytes: bytes() }),
     stop: () => {
