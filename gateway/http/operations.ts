@@ -4,6 +4,7 @@ import { get, PLAIN_TEXT, post } from '../../shared/model/api/operation.ts';
 import { anything, listOf, mapOf, struct, text } from '../../shared/model/schema.ts';
 
 const DNS_MESSAGE = { bytes: 'application/dns-message' };
+const SCOPE = ['dc', 'datacenter', 'partition', 'imported-peer', 'sameness-group'] as const;
 const TARGETS = listOf(struct('', { targets: listOf(text()), labels: mapOf(text()) }));
 
 export const GATEWAY_OPERATIONS = {
@@ -37,7 +38,7 @@ export const GATEWAY_OPERATIONS = {
       'tag',
       'node-meta',
       'filter',
-      'dc',
+      ...SCOPE,
       'stale',
       'watch-index',
     ],
@@ -48,7 +49,7 @@ export const GATEWAY_OPERATIONS = {
     'storable',
     'Targets for `http_sd_configs`.',
     TARGETS,
-    ['sd-service', 'meta-labels', 'passing', 'tag', 'node-meta', 'filter', 'dc'],
+    ['sd-service', 'meta-labels', 'passing', 'tag', 'node-meta', 'filter', ...SCOPE],
     { otherwise: { 403: 'The result is empty, the request has no token, and no node is visible.' } },
   ),
   prometheusHealth: get(
@@ -56,7 +57,7 @@ export const GATEWAY_OPERATIONS = {
     'storable',
     'The health of services and nodes in the Prometheus text format.',
     PLAIN_TEXT,
-    ['sd-service', 'passing', 'tag', 'node-meta', 'filter', 'dc', 'health-meta', 'health-summary'],
+    ['sd-service', 'passing', 'tag', 'node-meta', 'filter', ...SCOPE, 'health-meta', 'health-summary'],
   ),
   dnsResolve: get('/resolve', 'no-store', 'DNS over HTTPS in JSON.', mapOf(anything()), ['name', 'type']),
 };

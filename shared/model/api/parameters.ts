@@ -52,6 +52,12 @@ export const QUERY_PARAMETERS = {
     'Adds service metadata as target labels, and restores targets applied from a `file_sd` file.',
   ),
   'sd-service': several('The services to include. Default: all.', { json: 'service' }),
+  'imported-peer': text(
+    'In front of Consul, selects the instances imported from this peer. Name the services.',
+    { json: 'peer' },
+  ),
+  partition: text('In front of Consul Enterprise, the admin partition.'),
+  'sameness-group': text('In front of Consul Enterprise, the sameness group. Name the services.'),
   accessor: text("Accessor ID of the token to check. Default: the request's token."),
   acquire: text("Acquires the key's lock for this session."),
   'add-tag': several('Adds a tag, unless the service has it.'),
