@@ -56,12 +56,12 @@ async function create(request: HttpRequest): Promise<Reply> {
   };
   const ID = await write(request, sessionCreate, args);
   const hasCheck = args.NodeChecks.length > 0 || (given.ServiceChecks ?? []).length > 0;
-  const isEndless = Checks === null && !isFloating && !hasCheck && parseDurationNs(given.TTL || '0') === 0;
+  const isEndless = Checks === null && !hasCheck && parseDurationNs(given.TTL || '0') === 0;
   return jsonReply({ ID }, request.isPretty, warningHeaders(isEndless ? [ENDLESS] : []));
 }
 
 const ENDLESS =
-  'With "Checks": null and no TTL, this session and its locks outlive a failure of its node. Omit Checks, or set a TTL.';
+  'With "Checks": null and no TTL, this session and its locks outlive a failure of their holder. Set a TTL, or name a check.';
 
 const DEFAULT_CHECKS = ['serfHealth'];
 
