@@ -1,5 +1,7 @@
 /** The list of causes, each with its reason, its services and its onset. */
 
+import { useContext } from 'preact/hooks';
+import { NOT_IN_CONSUL } from '../../../shared/model/api/support.ts';
 import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
 import { useHasAcls } from '../acl/acl.ts';
 import type { ApiError } from '../api.ts';
@@ -9,7 +11,7 @@ import { OutageCauses } from '../catalog/outages.tsx';
 import { UnknownHealthRows, useUnknownHealth } from '../catalog/unknown-health.tsx';
 import { Since, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { IsAbsenceStated, missing, Unread } from '../components/unread.tsx';
 import { type Cause, instanceKeyOf, isDown, outagesOf, servicesOn } from '../diagnosis/causes.ts';
 import { onsetOf } from '../diagnosis/preceding.ts';
 import { selectionFragment } from '../diagnosis/selection.tsx';
@@ -120,7 +122,7 @@ export function CauseList(props: CauseListProps) {
         {(cause) => <CauseRow key={`${cause.kind} ${cause.name} ${cause.status}`} {...props} cause={cause} />}
       </Rows>
       {flapping.length > 0 && <FlappingRows {...props} />}
-      {failure !== undefined && <p class="quiet">Meta and tags were not compared: {failure}.</p>}
+      {failure !== undefined && <NotCompared failure={failure} />}
     </>
   );
 }
@@ -154,6 +156,11 @@ function FlappingRows({ count, diagnosis: { flapping, fragmentOf, services } }: 
 
 /** The services that a row names before it links to the rest. Those that are down are always named. */
 const NAMED_SERVICES = 12;
+
+function NotCompared({ failure }: { failure: string }) {
+  if (useContext(IsAbsenceStated) && failure === NOT_IN_CONSUL) return null;
+  return <p class="quiet">Meta and tags were not compared: {failure}.</p>;
+}
 
 function CauseRow({ cause, changes, diagnosis, isOfService }: CauseListProps & { readonly cause: Cause }) {
   const { href } = useScope();

@@ -36,7 +36,7 @@ import { useLive, useScope } from '../scope.ts';
 const Dependents = onDemand('Dependents', false);
 
 const ABSENT_IN_CONSUL =
-  'Past failures, recent changes, consumers, removed services, suspect nodes and outdated statuses: not available with Consul.';
+  'Past failures, recent changes, consumers, removed services, suspect nodes, the comparison of meta and tags, and outdated statuses: not available with Consul.';
 
 export function Overview() {
   const critical = useChecks('critical');

@@ -128,11 +128,13 @@ function isUnknownRpc(text: string): boolean {
   return text.includes("can't find method") || text.includes(UPGRADE_REQUIRED);
 }
 
+export const NOT_IN_CONSUL = 'not available with Consul';
+
 /** Why a cluster lacks an operation, as a clause. */
 export function absenceText({ product }: Backend, { isExtension, level }: Origin): string {
   if (product !== 'consul')
     return `this needs Proconsul ${FIRST_RELEASE[level]} or later on the agent and on every server`;
-  return isExtension ? 'not available with Consul' : 'not available with this version or edition of Consul';
+  return isExtension ? NOT_IN_CONSUL : 'not available with this version or edition of Consul';
 }
 
 /** The clients of the CLI and the UI put `absenceText` on the error of a request whose operation does not exist. */

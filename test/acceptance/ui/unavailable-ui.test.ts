@@ -142,7 +142,7 @@ for (const [product, start] of [
         await visit(
           who,
           '',
-          isNarrow ? calm : 'Meta and tags were not compared',
+          isNarrow ? calm : either('Causes', 'Meta and tags were not compared'),
           orDenied('leader server1'),
           lacking('statuses', '0.7.0'),
           either('Past failures, recent changes', 'All changes'),
