@@ -18,7 +18,7 @@ import {
 
 /** A connection's bodies divide this among them. None waits for another, which its client might read last. */
 const TOTAL_SLICE_BYTES = 2 * 1024 * 1024;
-const MAX_QUEUED_BYTES = 128 * 1024;
+const MAX_QUEUED_BYTES = 256 * 1024;
 /** Once unsent responses exceed their share of the memory, connections with more than this of them must wait. */
 const BACKLOG_BYTES = 10e6;
 
