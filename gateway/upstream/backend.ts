@@ -1,4 +1,4 @@
-/** What a gateway stands in front of. */
+/** The kind of backend behind a gateway. */
 
 import type { Backend } from '../../shared/model/api/support.ts';
 import type { PoolListing } from './pool-listing.ts';

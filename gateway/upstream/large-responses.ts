@@ -16,7 +16,7 @@ const MAX_GUESSED_BYTES = 4 * 1024 * 1024;
 const COPIES = 3;
 
 /**
- * What a transport holds of a large response until it passes it on.
+ * The bytes of a large response that a transport buffers until it passes it on.
  *
  * @param lengthBytes NaN if it is unknown
  */

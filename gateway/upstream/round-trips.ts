@@ -48,12 +48,12 @@ export class RoundTrips {
     return samples === undefined ? 0 : distanceOf(Math.min(...samples));
   }
 
-  /** What to add to a time limit for one request. */
+  /** The extra time allowed for one request. */
   allowanceMs(node?: PoolNode): number {
     return TRIPS_PER_REQUEST * this.distanceMs(node);
   }
 
-  /** What to add to the timeout of the next own request. With `fetch`, that includes opening a connection. */
+  /** The extra timeout of the next own request. With `fetch`, that includes opening a connection. */
   takeTimeoutAllowanceMs(): number {
     const nowMs = this.#clock.monotonicMs();
     if (this.isKnown || !this.#hasTimedOut || nowMs - this.#trialMs < TRIAL_INTERVAL_MS)
@@ -66,7 +66,7 @@ export class RoundTrips {
     this.#hasTimedOut = true;
   }
 
-  /** Wraps `get` to time the agent's responses, including those that nobody waits for any more. */
+  /** Wraps `get` to time the agent's responses, including those of abandoned requests. */
   timing(node: PoolNode, get: Get, purpose: 'poll' | 'probe'): Get {
     return async (url, target) => {
       const startMs = this.#clock.monotonicMs();

@@ -8,7 +8,7 @@ import type { Logger } from '../../../shared/log.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, type ReapCandidate, servicesToReap } from '../checks/reaper.ts';
 import type { LocalState } from '../local/local-state.ts';
 
-/** Nobody can confirm the failure on a machine without an agent, so its services stay for as long as Consul keeps a failed node. */
+/** A failure on a machine without an agent cannot be confirmed, so its services stay for as long as Consul keeps a failed node. */
 const ABSENT_MACHINE_MS = 72 * 3_600_000;
 
 export interface ServiceReaperOptions {
