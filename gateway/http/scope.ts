@@ -56,8 +56,11 @@ const RESPONSE_HEADERS: ReadonlySet<string> = new Set([
   'x-consul-translate-addresses',
 ]);
 
+const UNSCOPED: Scope = { datacenter: '', namespace: '', partition: '', peer: '', samenessGroup: '' };
+
 /** @param query raw, without the question mark */
 export function scopeOf(query: string, headers: HeaderList = []): Scope {
+  if (query === '' && !hasScopeHeader(headers)) return UNSCOPED;
   return {
     datacenter: partOf('datacenter', query, headers),
     namespace: partOf('namespace', query, headers),
@@ -78,6 +81,7 @@ export function partOf(part: ScopePart, query: string, headers: HeaderList = [])
 
 /** The encoded query parameters that select these parts of the scope. */
 export function scopePairs(scope: Scope, parts: readonly ScopePart[]): string[] {
+  if (scope === UNSCOPED) return [];
   return parts
     .filter((part) => scope[part] !== '')
     .map((part) => `${SELECTORS[part].sent}=${encodeURIComponent(scope[part].toWellFormed())}`);
@@ -107,10 +111,21 @@ export function isScopeHeader(lowerName: string, value: string): boolean {
 export function scopeHeadersKey(headers: HeaderList, selects = isScopeHeader): string {
   let key = '';
   for (let i = 0; i < headers.length; i += 2) {
+    if (!maySelectScope(headers[i] as string)) continue;
     const [name, value] = [(headers[i] as string).toLowerCase(), headers[i + 1] as string];
     if (selects(name, value)) key += `\n${name}:${value}`;
   }
   return key && hashed(key);
+}
+
+function hasScopeHeader(headers: HeaderList): boolean {
+  for (let i = 0; i < headers.length; i += 2) if (maySelectScope(headers[i] as string)) return true;
+  return false;
+}
+
+/** Rules out the usual headers without the copy that `toLowerCase` makes. `x-consul-` has its hyphens at these places. */
+function maySelectScope(name: string): boolean {
+  return name[1] === '-' && name[8] === '-' && name !== 'X-Consul-Token' && name !== 'x-consul-token';
 }
 
 /**

@@ -22,10 +22,13 @@ export function refusal(response: UpstreamResponse): Outcome {
 }
 
 /** Classifies an agent's response. Nothing else reads its text, which is all that Consul provides. */
-export async function outcomeOf(request: PoolRequest, response: UpstreamResponse): Promise<Outcome> {
+export function outcomeOf(request: PoolRequest, response: UpstreamResponse): Outcome | Promise<Outcome> {
   if (response.status < 400) return { response, applied: 'yes', isTransient: false };
   if (request.kind.isRead || !isFailure(response)) return refusal(response);
-  const text = await unwrappedError(response);
+  return unwrappedError(response).then((text) => failure(request, response, text));
+}
+
+function failure(request: PoolRequest, response: UpstreamResponse, text: string): Outcome {
   if (isInterrupted(text)) return { response, applied: 'unknown', isTransient: true };
   // The service moved between the lookup and the commit. A key would only replay that refusal.
   const hasMoved = request.requestId === undefined && text.startsWith(NOT_PLACED);
@@ -72,10 +75,14 @@ export async function truthfully(
   mayBePartial = false,
 ): Promise<UpstreamResponse> {
   const { effects = { inDoubt: 0, isPartial: false } } = request;
-  const { response, applied, isTransient } = await pending.catch((error: unknown) => {
+  let outcome: Outcome;
+  try {
+    outcome = await pending;
+  } catch (error) {
     const isDenial = error instanceof ConsulError && error.applied === 'no';
     throw isDenial && (effects.inDoubt > 0 || effects.isPartial) ? incomplete(request, error.message) : error;
-  });
+  }
+  const { response, applied, isTransient } = outcome;
   if (applied !== 'no' || settlesEarlierAttempts(response)) return response;
   const hidesChange = effects.isPartial && (isTransient || !mayBePartial);
   if (effects.inDoubt > 0 || hidesChange) throw incomplete(request, await unwrappedError(response));
