@@ -49,3 +49,15 @@ test.each(['proconsul', 'hidden-pool', 'consul'])(
     await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot(`testing/behaviour-${backend}.txt`);
   },
 );
+
+test.each([
+  { backend: 'proconsul', request: 'deregister', instance: 'local' },
+  { backend: 'proconsul', request: 'remove check', instance: 'two local' },
+  { backend: 'hidden-pool', request: 'deregister', instance: 'floating' },
+])(
+  "without servers, $request ($instance, $backend) stays below the free plan's 50 subrequests",
+  async (given) => {
+    const { requests } = await runCase({ ...given, holder: 'usable', servers: 'down', isWorker: true });
+    expect(requests.length).toBeLessThan(50);
+  },
+);

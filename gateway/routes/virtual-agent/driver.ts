@@ -52,7 +52,12 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
     // A blocking query that follows its service to another agent still ends on time.
     const current = () =>
       endMs === undefined ? call : { ...call, request: withWait(request, endMs - clock.monotonicMs()) };
-    const outcome = retrying(context, call, (state) => attempt(context, current, state));
+    let previous: Location | undefined;
+    const lookUp = async (deadlineMs: number) => {
+      previous = await locate(context, call, { deadlineMs, previous });
+      return previous;
+    };
+    const outcome = retrying(context, call, (state) => attempt(context, current, lookUp, state));
     return truthfully(request, outcome);
   };
   // For the others one key cannot cover all attempts. It would replay the refusal of an agent that the service has left.
@@ -64,7 +69,12 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   return mayFloat(context, given).then((needsKey) => (needsKey ? context.withKey(run) : run)(request));
 }
 
-async function attempt(context: Context, current: () => IdCall, state: RetryState): Promise<Outcome> {
+async function attempt(
+  context: Context,
+  current: () => IdCall,
+  lookUp: (deadlineMs: number) => Promise<Location>,
+  state: RetryState,
+): Promise<Outcome> {
   const call = current();
   const guess = await tryShortcut(context, call, state.isFirst);
   if (guess.response !== undefined) return outcomeOf(call.request, guess.response);
@@ -76,8 +86,7 @@ async function attempt(context: Context, current: () => IdCall, state: RetryStat
     const ambiguity = isMoot ? undefined : await guardSharedId(context, call, location);
     return ambiguity ? refusal(ambiguity) : execute(context, current(), plan, guess);
   };
-  if (call.action !== 'register')
-    return follow(await locate(context, call, { deadlineMs: state.deadlineMs }));
+  if (call.action !== 'register') return follow(await lookUp(state.deadlineMs));
 
   // A registration does not wait for the servers, and the agent that had its ID usually still has it.
   const location = await locate(context, call, { known: guess.known });
@@ -240,8 +249,10 @@ async function deliver(context: Context, { request }: IdCall, target: Target): P
     return { kind: 'missed', node, applied: 'no' };
   // Only a key makes it safe to give up and retry, and Workers have no subrequests to spare for that.
   const mayRetry = ifSilent === 'retry' && request.requestId !== undefined && isLongRunning;
+  // A key would have to wait for a leader, which an agent-local instance does not need.
+  const skipsKey = (target.isLocal || ifSilent === 'report') && !poller.hasLeader();
   try {
-    const pending = (target.isLocal && !poller.hasLeader() ? sendTo : sendKeyed)(node, request);
+    const pending = (skipsKey ? sendTo : sendKeyed)(node, request);
     const response = await (mayRetry || ifSilent === 'report'
       ? silence.unlessSilent(node, pending)
       : pending);

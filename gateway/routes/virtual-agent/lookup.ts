@@ -116,6 +116,8 @@ interface LookupOptions {
   readonly known?: PoolNode | undefined;
   /** The monotonic time until which to retry, if no server responds and no agent has the ID. Default: no retry. */
   readonly deadlineMs?: number;
+  /** The result of the same request's last attempt. */
+  readonly previous?: Location | undefined;
 }
 
 /** One source's result. */
@@ -192,7 +194,7 @@ function consult(context: Context, call: IdCall, options: LookupOptions): Promis
   if (kind === 'consul') return askConsul(context, call, options.known);
   // The servers report holders by name.
   const lacksNames = kind === 'proconsul' && context.pool.nodes().every(({ name }) => name === '');
-  if (kind === 'hidden-pool' || lacksNames) return askHiddenPool(context, call, options.known);
+  if (kind === 'hidden-pool' || lacksNames) return askHiddenPool(context, call, options);
   return askCluster(context, call, options);
 }
 
@@ -357,14 +359,16 @@ async function askWithoutServers(
 }
 
 /** The gateway cannot tell which node an agent is, but the catalog tells whether one that was missed matters. */
-async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | undefined): Promise<Findings> {
+async function askHiddenPool(context: Context, call: IdCall, options: LookupOptions): Promise<Findings> {
   const { clock, poller, pool } = context;
+  const { known, previous } = options;
   const live = liveAgents(pool, clock.monotonicMs());
   const needsNoHolder = call.kind === 'service' && (call.action === 'remove' || call.action === 'patch');
   const askCatalog = async () =>
     poller.isOutage() ? undefined : readCatalog(context, call, poller.hasLeader() ? '' : '?stale', 0);
   // Without a leader these are retried, and asking every agent each time would use up a Worker's subrequests.
-  const isCatalogFirst = needsNoHolder && !poller.hasLeader() && live.length < pool.nodes().length;
+  const isCatalogFirst =
+    needsNoHolder && !poller.hasLeader() && live.length < pool.nodes().length && previous?.kind !== 'local';
   const early = isCatalogFirst ? await askCatalog() : undefined;
   if (early?.placement && early.isUnique) return { ...early, holders: [] };
 
