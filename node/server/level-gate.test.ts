@@ -73,7 +73,7 @@ test('a snapshot carries the level', async () => {
   expect(levelOfSnapshot(await copy.snapshot())).toBe(2);
   const snapshot = await new Harness().raiseLevel().snapshot();
   await copy.store.restore(streamOf(snapshot));
-  expect([levelOfSnapshot(snapshot), clusterLevel(copy.store.tables)]).toEqual([8, 8]);
+  expect([levelOfSnapshot(snapshot), clusterLevel(copy.store.tables)]).toEqual([9, 9]);
 });
 
 test('a server stops at a level that it does not support', () => {

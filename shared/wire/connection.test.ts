@@ -109,7 +109,7 @@ describe('requests', () => {
     expect(dialler.connection.isHandshakeComplete).toBe(false);
     acceptor.connection.start(far);
     expect(await early).toMatchObject({ status: 200, head: 'early' });
-    expect(received).toEqual({ ...HELLO, level: 8 });
+    expect(received).toEqual({ ...HELLO, level: 9 });
   });
 
   test('and responses of any size are multiplexed', async () => {

@@ -37,6 +37,8 @@ test.each([
   ['0.6.12', 6],
   ['0.7.0-rc.1', 7],
   ['0.8.0', 8],
+  ['0.9.3', 8],
+  ['0.10.0', 9],
 ])('release %s has level %i', (version, level) => {
   expect(levelOfRelease(version)).toBe(level);
 });

@@ -6,6 +6,7 @@ import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { levelOfSnapshot } from '../../../node/state/snapshots/snapshot.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { releaseBuild } from '../../releases.ts';
 import { stateOf } from './server-state.ts';
 
@@ -99,7 +100,7 @@ test('the keys of a 0.3.0 cluster leak nothing from the moment its leader is upg
     await server.run(CURRENT);
     await cluster.waitForAgents();
   }
-  await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === 8);
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === SUPPORTED_LEVEL);
   for (const stored of all) await expectNoLeak(stored);
   await expectGatewayWorks('upgraded');
   const upgraded = await writeAsA('upgraded');
