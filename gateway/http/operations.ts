@@ -49,7 +49,7 @@ export const GATEWAY_OPERATIONS = {
     'storable',
     'Targets for `http_sd_configs`.',
     TARGETS,
-    ['sd-service', 'meta-labels', 'passing', 'tag', 'node-meta', 'filter', ...SCOPE],
+    ['sd-service', 'sd-port', 'meta-labels', 'passing', 'tag', 'node-meta', 'filter', ...SCOPE],
     { otherwise: { 403: 'The result is empty, the request has no token, and no node is visible.' } },
   ),
   prometheusHealth: get(

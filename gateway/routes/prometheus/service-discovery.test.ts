@@ -161,3 +161,36 @@ describe('service selection', () => {
     for (let i = 0; i < 2; i++) expect(servicesIn((await get('')).groups)).toEqual(Object.keys(many).sort());
   });
 });
+
+describe('a named port', () => {
+  const Ports = [
+    { Name: 'http', Port: 80, Default: true },
+    { Name: 'Metrics', Port: 9102, Default: false },
+  ];
+  const entries = [
+    entry({ service: { ID: 'both', Ports, Meta: { probe_target: 'https://example.com' } } }),
+    entry({ service: { ID: 'other', Ports: Ports.slice(0, 1) } }),
+    entry({ service: { ID: 'plain' } }),
+  ];
+  const response = textResponse(200, JSON.stringify(entries));
+  const discover = createServiceDiscovery(async () => response);
+  const targets = async (query) => {
+    const target = `/v1/prometheus/sd?service=web&${query}`;
+    const { body } = await discover({ method: 'GET', target, headers: [] });
+    return JSON.parse(new TextDecoder().decode(body)).map(
+      ({ labels, targets: [address] }) => `${address} ${labels.__meta_consul_service_port}`,
+    );
+  };
+
+  test('becomes the target of the instances that have it, and does not change other jobs', async () => {
+    expect(await targets('port=metrics')).toEqual(['10.0.0.1:9102 9102']);
+    expect(await targets('port=METRICS&meta-labels')).toEqual(['10.0.0.1:9102 9102']);
+    expect(await targets('port=http')).toEqual(Array(2).fill('10.0.0.1:80 80'));
+    expect(await targets('port=admin')).toEqual([]);
+    expect(await targets('port=')).toEqual(Array(3).fill('10.0.0.1:80 80'));
+  });
+
+  test('is one name', async () => {
+    await expect(targets('port=http&port=metrics')).rejects.toMatchObject({ status: 400 });
+  });
+});

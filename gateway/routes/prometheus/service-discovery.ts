@@ -5,6 +5,7 @@
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
+import { badRequest } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
 import { type Logger, silentLogger } from '../../../shared/log.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
@@ -24,6 +25,11 @@ import {
 } from './selection.ts';
 import { targetsOf } from './targets.ts';
 
+interface TargetSelection extends Selection {
+  /** The name of the port to scrape, in lower case; '' for the default port. */
+  readonly port: string;
+}
+
 const MAX_LOGGED_NAMES = 1000;
 
 export function createServiceDiscovery(
@@ -36,7 +42,11 @@ export function createServiceDiscovery(
   /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
 
-  const targetsText = async (service: string, selection: Selection, read: ScrapeRead): Promise<string> => {
+  const targetsText = async (
+    service: string,
+    selection: TargetSelection,
+    read: ScrapeRead,
+  ): Promise<string> => {
     const response = await readByName(service, (segment) =>
       read(`/v1/health/service/${segment}?${selection.instanceQuery}`),
     );
@@ -52,14 +62,15 @@ export function createServiceDiscovery(
     const { body } = expectOk(response);
     const cached = rendered.get(body) ?? new Map<string, string>();
     rendered.set(body, cached);
-    const key = `${service}\n${selection.datacenter}\n${selection.hasMetaLabels}\n${selection.separator}`;
+    const { datacenter, hasMetaLabels, port, separator } = selection;
+    const key = JSON.stringify([service, datacenter, hasMetaLabels, port, separator]);
     const found = cached.get(key) ?? renderTargets(service, body, selection);
     if (cached.size < 16) cached.set(key, found);
     return found;
   };
 
   return catalogRoute(readFromView, async (parameters, read, select, credentials) => {
-    const selection = parseSelection(parameters);
+    const selection = { ...parseSelection(parameters), port: portName(parameters) };
     const services = await select(selection, read);
     const texts = await inParallel(services, concurrency, (service) => targetsText(service, selection, read));
     const targets = texts.filter((text) => text !== '');
@@ -70,10 +81,20 @@ export function createServiceDiscovery(
   });
 }
 
-function renderTargets(service: string, body: Uint8Array, selection: Selection): string {
-  const { datacenter, separator, hasMetaLabels } = selection;
+/** @throws ConsulError 400 for several names, because the targets of one instance would have the same labels */
+function portName(parameters: URLSearchParams): string {
+  const [name = '', ...others] = parameters.getAll('port').filter((each) => each !== '');
+  if (others.length > 0) throw badRequest('Name one port, and use another job for each other port.');
+  return name.toLowerCase();
+}
+
+function renderTargets(service: string, body: Uint8Array, selection: TargetSelection): string {
+  const { datacenter, separator, hasMetaLabels, port } = selection;
   const parsed = parseJson(new TextDecoder().decode(body));
   // Agents are trusted to follow the API schema, so only the top-level array is checked.
   const entries = Array.isArray(parsed) ? (parsed as readonly HealthEntry[]) : [];
-  return renderJson(targetsOf(service, entries, datacenter, separator, hasMetaLabels), false).slice(1, -1);
+  return renderJson(targetsOf(service, entries, datacenter, separator, hasMetaLabels, port), false).slice(
+    1,
+    -1,
+  );
 }

@@ -18,6 +18,7 @@ const PREFIX = '__meta_consul_';
  * @param datacenter the requested datacenter; '' uses each node's
  * @param separator joins and encloses the tags, so that relabel rules are independent of a tag's position
  * @param hasMetaLabels adds Meta as target labels, and restores what `apply` read from a `file_sd` file
+ * @param portName in lower case. Makes this one of `Ports` the target, and omits the instances that lack it
  */
 export function targetsOf(
   service: string,
@@ -25,10 +26,15 @@ export function targetsOf(
   datacenter: string,
   separator: string,
   hasMetaLabels = false,
+  portName = '',
 ): TargetGroup[] {
-  return entries.map((entry) => {
+  return entries.flatMap((entry): TargetGroup | [] => {
     const { Node: node, Service: instance } = entry;
-    const port = instance.Port ?? 0;
+    const port =
+      portName === ''
+        ? (instance.Port ?? 0)
+        : instance.Ports?.find(({ Name }) => Name.toLowerCase() === portName)?.Port;
+    if (port === undefined) return [];
     const labels: Record<string, string> = {
       [`${PREFIX}address`]: node.Address,
       [`${PREFIX}dc`]: datacenter === '' ? node.Datacenter : datacenter,
@@ -46,7 +52,8 @@ export function targetsOf(
     const address = targetText(instance.Address || node.Address, port);
     if (!hasMetaLabels) return { targets: [address], labels };
     const original = originalTarget(instance.Meta ?? {}, instance.Tags ?? []);
-    return { targets: [original.target ?? address], labels: { ...original.labels, ...labels } };
+    const target = portName === '' ? (original.target ?? address) : address;
+    return { targets: [target], labels: { ...original.labels, ...labels } };
   });
 }
 

@@ -52,6 +52,9 @@ export const QUERY_PARAMETERS = {
     'Adds service metadata as target labels, and restores targets applied from a `file_sd` file.',
   ),
   'sd-service': several('The services to include. Default: all.', { json: 'service' }),
+  'sd-port': text('Makes this one of the named `Ports` the target, and omits instances without it.', {
+    json: 'port',
+  }),
   'imported-peer': text(
     'In front of Consul, selects the instances imported from this peer. Name the services.',
     { json: 'peer' },

@@ -261,3 +261,38 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
     await eventually(async () => (await scrape()).length === SERVICES, 'it to be gone');
   });
 });
+
+test.runIf(withHttp !== undefined)(
+  '?port makes Prometheus scrape a named port, and omits instances without it',
+  async () => {
+    const exporter = http.createServer((_, response) =>
+      response.setHeader('Content-Type', 'text/plain').end('answer 42\n'),
+    );
+    await new Promise<void>((resolve) => exporter.listen(0, '127.0.0.1', resolve));
+    const { port } = exporter.address() as AddressInfo;
+    const main = { Name: 'http', Port: 1, Default: true };
+    for (const [ID, Ports] of [
+      ['with', [main, { Name: 'metrics', Port: port }]],
+      ['without', [main]],
+    ]) {
+      const body = JSON.stringify({ ID, Name: 'shop', Address: '127.0.0.1', Ports });
+      expect((await fetch(`${agent.url}/v1/agent/service/register`, { method: 'PUT', body })).status).toBe(
+        200,
+      );
+    }
+    const scraping = httpJob('named', '?service=shop&port=metrics')
+      .replace('scrape_interval: 1h', 'scrape_interval: 1s')
+      .replace(/proxy_url.*/, '');
+    try {
+      const targets = await run(withHttp ?? '', scraping, (prometheus) =>
+        eventually(async () => {
+          const found = await prometheus.targets();
+          return found?.some(({ health }) => health === 'up') ? found : undefined;
+        }, 'a scrape'),
+      );
+      expect(targets.map(({ scrapeUrl }) => scrapeUrl)).toEqual([`http://127.0.0.1:${port}/metrics`]);
+    } finally {
+      exporter.close();
+    }
+  },
+);
