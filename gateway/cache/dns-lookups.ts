@@ -13,7 +13,7 @@ import {
 } from '../../shared/dns/lookups.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
 import type { HealthEntry, Node, ServiceNode } from '../../shared/model/catalog.ts';
-import { type BufferedResponse, isRecord, isSameBody, jsonOf } from '../http/message.ts';
+import { type BufferedResponse, headerOf, isRecord, isSameBody, jsonOf } from '../http/message.ts';
 import { readByName } from './read-by-name.ts';
 
 /**
@@ -32,6 +32,8 @@ export interface HttpLookupsOptions {
   readonly staleness?: Staleness;
   /** False once the agents are known to be Proconsul's. */
   readonly mayBeConsul?: () => Promise<boolean>;
+  /** See `PoolListing`. */
+  readonly deniesUnknownAddresses?: () => boolean;
 }
 
 type Staleness = Pick<DnsSettings, 'allowStale' | 'maxStaleMs'>;
@@ -52,6 +54,7 @@ export function createHttpLookups({
   maxCached,
   staleness = DEFAULT_DNS_CONFIG,
   mayBeConsul,
+  deniesUnknownAddresses,
 }: HttpLookupsOptions): DnsLookups {
   const mode = consistencyQuery(staleness);
   const cache = new LruCache<string, CachedLookup>(maxCached, {
@@ -63,8 +66,9 @@ export function createHttpLookups({
   /**
    * Returns the parsed response, reusing the previous object if the body is unchanged, or undefined for 404.
    */
-  const get = async (target: string, extra: readonly string[] = []): Promise<unknown> => {
-    const response = await read(target, [...headers, ...extra]);
+  const get = async (target: string, extra: readonly string[] = []): Promise<unknown> =>
+    parse(target, await read(target, [...headers, ...extra]));
+  const parse = (target: string, response: BufferedResponse): unknown => {
     if (response.status === 404) return undefined;
     if (response.status !== 200) throw lookupError(response);
     const cached = cache.get(target);
@@ -73,6 +77,11 @@ export function createHttpLookups({
     cache.set(target, entry);
     return entry.value;
   };
+
+  /** Consul does not tell an anonymous caller that it has filtered a result. */
+  const mayHideEntries = (response: BufferedResponse): boolean =>
+    headerOf(response.headers, 'x-consul-results-filtered-by-acls') === 'true' ||
+    (token === '' && headerOf(response.headers, 'x-consul-default-acl-policy') === 'deny');
 
   const searchServices = async (address: string): Promise<string | undefined> => {
     const services = await get(`/v1/catalog/services?${mode}`);
@@ -91,6 +100,8 @@ export function createHttpLookups({
   };
 
   const consul: ConsulLookups = {
+    // Consul also finds an IPv6 address that was registered in another spelling, and the filters do not.
+    denies: (address) => !address.includes(':') && deniesUnknownAddresses?.() === true,
     ofPeer: (peer) => ({
       // Only this endpoint shows imported nodes.
       node: async (name) => {
@@ -127,15 +138,20 @@ export function createHttpLookups({
       return asQueryAnswer(await get(target, forwarded));
     },
     nodeByAddress: async (address) => {
-      return listOf<Node>(await get(`/v1/catalog/nodes?${mode}&${equals('Address', address)}`))[0];
+      const target = `/v1/catalog/nodes?${mode}&${equals('Address', address)}`;
+      const response = await read(target, headers);
+      const [node] = listOf<Node>(parse(target, response));
+      return response.status === 404 || mayHideEntries(response) ? orInconclusive(node) : node;
     },
     serviceByAddress: async (address) => {
-      const found = await get(`/v1/internal/ui/nodes?${mode}&${equals('Services.Address', address)}`);
-      if (found === undefined) return searchServices(address);
-      const services = listOf<{ Services: ServiceBrief[] | null }>(found)
+      const target = `/v1/internal/ui/nodes?${mode}&${equals('Services.Address', address)}`;
+      const response = await read(target, headers);
+      if (response.status === 404) return orInconclusive(await searchServices(address));
+      const name = listOf<{ Services: ServiceBrief[] | null }>(parse(target, response))
         .filter((node) => peerOf(node) === undefined)
-        .flatMap((node) => node.Services ?? []);
-      return services.find((service) => service.Address === address)?.Service;
+        .flatMap((node) => node.Services ?? [])
+        .find((service) => service.Address === address)?.Service;
+      return mayHideEntries(response) ? orInconclusive(name) : name;
     },
   };
 }
@@ -143,6 +159,12 @@ export function createHttpLookups({
 interface ServiceBrief {
   readonly Service: string;
   readonly Address: string;
+}
+
+/** @param found by a search that may have missed entries */
+function orInconclusive<T>(found: T | undefined): T {
+  if (found === undefined) throw new ConsulError('internal', 500, 'a part of the catalog was not searched');
+  return found;
 }
 
 const NO_ENTRIES: readonly HealthEntry[] = [];

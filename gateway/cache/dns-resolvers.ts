@@ -40,10 +40,19 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
     return poller.backend().product !== 'proconsul';
   };
 
+  const deniesUnknownAddresses = () => upstream.poller.backend().deniesUnknownAddresses === true;
+
   const create = (read: ReadThrough, token: string, recursor: Recursor | undefined) =>
     createResolver(
       { ...config, datacenter: datacenter || config.datacenter, recursors: recursor ? dnsRecursors : [] },
-      createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS, staleness: config, mayBeConsul }),
+      createHttpLookups({
+        read,
+        token,
+        maxCached: MAX_CACHED_LOOKUPS,
+        staleness: config,
+        mayBeConsul,
+        deniesUnknownAddresses,
+      }),
       {
         env: upstream,
         log,

@@ -12,14 +12,14 @@ import type { PoolListing } from './pool-listing.ts';
 export type BackendKind = 'unknown' | 'proconsul' | 'hidden-pool' | 'consul';
 
 /** The gateway acts on `kind`. `lacks` needs the proof in `product`, which a Consul without servers cannot give. */
-export interface PoolBackend extends Backend {
+export interface PoolBackend extends Backend, Pick<PoolListing, 'deniesUnknownAddresses'> {
   readonly kind: BackendKind;
 }
 
 /** @param proven from the last conclusive listing */
-export function backendOf({ source }: PoolListing, proven: Backend): PoolBackend {
-  if (source === 'pool-endpoint') return { ...proven, kind: 'proconsul' };
-  return { ...proven, kind: proven.product === 'proconsul' ? 'hidden-pool' : 'consul' };
+export function backendOf({ deniesUnknownAddresses, source }: PoolListing, proven: Backend): PoolBackend {
+  const plainKind = proven.product === 'proconsul' ? 'hidden-pool' : 'consul';
+  return { ...proven, kind: source === 'pool-endpoint' ? 'proconsul' : plainKind, deniesUnknownAddresses };
 }
 
 /** Whether the pool endpoint is known to be missing or closed to this gateway, and with it Proconsul's other extensions. */

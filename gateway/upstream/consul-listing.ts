@@ -25,6 +25,7 @@ interface Identity {
   readonly raftAddress: string;
   /** The agents in its gossip pool that have not left. */
   readonly members: number;
+  readonly deniesUnknownAddresses: boolean;
 }
 
 interface Report {
@@ -118,13 +119,28 @@ function identityOf(self: unknown): Identity | undefined {
     raftAddress: port === undefined ? '' : `${address.includes(':') ? `[${address}]` : address}:${port}`,
     // Unlike `/v1/agent/members`, these counts are not filtered by ACLs.
     members: Number(at('Stats', 'serf_lan', 'members')) - Number(at('Stats', 'serf_lan', 'left')) || 0,
+    deniesUnknownAddresses: deniesUnknownAddresses(self),
   };
+}
+
+/**
+ * Before 1.18, Consul answers SERVFAIL, on which a client asks its next name server. Recursors may know the address, and
+ * Consul Enterprise searches every namespace.
+ */
+function deniesUnknownAddresses(self: unknown): boolean {
+  const at = (...path: string[]) => path.reduce(fieldOf, self);
+  const version = String(at('Config', 'Version'));
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  const isEnterprise = `${version}+${at('DebugConfig', 'VersionMetadata')}`.includes('+ent');
+  const recursors = at('DebugConfig', 'DNSRecursors');
+  return (major > 1 || minor >= 18) && !isEnterprise && Array.isArray(recursors) && recursors.length === 0;
 }
 
 function listingOf(reports: readonly Report[]): PoolListing {
   const hasLeader = reports.some(({ leader }) => leader);
   // A frozen leader's last report is the oldest.
   const leading = reports.toSorted((a, b) => b.atMs - a.atMs).find(claimsLeadership);
+  const identities = reports.flatMap(({ identity }) => identity ?? []);
   return {
     agents: reports.map(({ identity, isAlive, leader, url }) => ({
       name: identity?.name ?? '',
@@ -140,6 +156,7 @@ function listingOf(reports: readonly Report[]): PoolListing {
     source: 'configured-agents',
     backend: backendWithoutPool(reports.find(({ leader }) => leader !== undefined)?.leader),
     members: Math.max(0, ...reports.map(({ identity, isAlive }) => (isAlive && identity?.members) || 0)),
+    deniesUnknownAddresses: identities.length > 0 && identities.every((each) => each.deniesUnknownAddresses),
     commonHeaders: reports.find(({ commonHeaders }) => commonHeaders)?.commonHeaders,
   };
 }

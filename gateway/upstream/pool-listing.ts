@@ -46,6 +46,8 @@ export interface PoolListing {
   readonly backend?: Backend | undefined;
   /** The size of a Consul cluster, including agents that are not configured; 0 if it is not known. */
   readonly members?: number;
+  /** Consul's own DNS answers NXDOMAIN for an address that the catalog lacks. */
+  readonly deniesUnknownAddresses?: boolean | undefined;
   /** The sender's cluster. Consul reports none. */
   readonly cluster?: ClusterReport | undefined;
   /** The name and node ID of the agent that sent the listing. */

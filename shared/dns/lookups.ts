@@ -64,6 +64,8 @@ export interface DnsLookups {
 export interface ConsulLookups {
   /** Finds what was imported from this peer, and nothing local. */
   ofPeer(peer: string): Pick<DnsLookups, 'node' | 'service'>;
+  /** Whether the address gets NXDOMAIN if both reverse lookups have found nothing. */
+  denies(address: string): boolean;
 }
 
 /** The peer from which Consul has imported a node, or undefined for a local one. */

@@ -10,7 +10,7 @@ import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import { type Name, nameFromText, nameFromWire } from './name.ts';
 import { nodeAddressRecords } from './node-answer.ts';
-import { TYPE_ANY, TYPE_SOA } from './record-types.ts';
+import { RCODE_NXDOMAIN, TYPE_ANY, TYPE_SOA } from './record-types.ts';
 import { addressRecord, nameInZone, nsRecord, ptrRecord } from './records.ts';
 import { MAX_CNAME_DEPTH, type ResolverContext, soaOf, type ZoneQuestion } from './resolver-context.ts';
 import { answered, EMPTY_SECTIONS, nameError, type Sections } from './sections.ts';
@@ -53,8 +53,7 @@ export function answerAddress(
 }
 
 /**
- * Returns a PTR record for any query type. Undefined if no node or service has the address or the lookup
- * fails.
+ * Returns a PTR record for any query type. Undefined leaves the question to the recursors, or else to SERVFAIL.
  */
 export function answerReverse(
   context: ResolverContext,
@@ -62,37 +61,36 @@ export function answerReverse(
   address: string | undefined,
 ): MaybePromise<Sections | undefined> {
   if (address === undefined) return undefined;
-  return chain(reverseTarget(context, address), (target) => {
-    if (target === undefined) return undefined;
+  const { config, log, lookups, recursion, zone } = context;
+  let isAbsent = true;
+  const nameOf = (kind: 'node' | 'service', lookUp: () => MaybePromise<string | undefined>) =>
+    recoverUnlessDelegated(
+      () =>
+        chain(lookUp(), (name) => {
+          isAbsent &&= name === undefined;
+          return name === undefined ? undefined : nameInZone(zone, name, kind, config.datacenter);
+        }),
+      (thrown) => {
+        log.debug('reverse lookup failed', { address, error: String(thrown) });
+        isAbsent = false;
+        return undefined;
+      },
+    );
+  const found = chain(
+    nameOf('node', () => chain(lookups.nodeByAddress(address), (node) => node?.Node)),
+    (name) => name ?? nameOf('service', () => lookups.serviceByAddress(address)),
+  );
+  return chain(found, (target) => {
+    if (target === undefined && (!isAbsent || recursion !== undefined)) return undefined;
+    if (target === undefined)
+      return chain(lookups.consul?.(), (consul) => (consul?.denies(address) ? NO_NAME : undefined));
     const authority = type === TYPE_SOA ? [soaOf(context)] : [];
     return { ...EMPTY_SECTIONS, answers: [ptrRecord(target)], authority };
   });
 }
 
-function reverseTarget(context: ResolverContext, address: string): MaybePromise<Name | undefined> {
-  const { config, lookups, zone } = context;
-  const absent = (thrown: unknown) => {
-    context.log.debug('reverse lookup failed', { address, error: String(thrown) });
-    return undefined;
-  };
-  const ofNode = recoverUnlessDelegated(
-    () =>
-      chain(lookups.nodeByAddress(address), (node) =>
-        node === undefined ? undefined : nameInZone(zone, node.Node, 'node', config.datacenter),
-      ),
-    absent,
-  );
-  return chain(ofNode, (target) => {
-    if (target !== undefined) return target;
-    return recoverUnlessDelegated(
-      () =>
-        chain(lookups.serviceByAddress(address), (service) =>
-          service === undefined ? undefined : nameInZone(zone, service, 'service', config.datacenter),
-        ),
-      absent,
-    );
-  });
-}
+/** It has no SOA record, because resolvers reject one from another zone. */
+const NO_NAME: Sections = { ...EMPTY_SECTIONS, rcode: RCODE_NXDOMAIN };
 
 interface NameServers {
   readonly servers: readonly ResourceRecord[];
