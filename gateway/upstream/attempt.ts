@@ -18,6 +18,7 @@ import { type AbandonReason, isMovable, type NodePool, type PoolNode } from './n
 import { awaitsServers } from './outage.ts';
 import type { PoolPoller } from './pool-poller.ts';
 import { connectionLimitText, isRefusedConnection } from './refused-connection.ts';
+import { limitsUpload, refusalAfter } from './refused-upload.ts';
 import { type Dispatch, longestWaitMs, type PoolRequest } from './request.ts';
 import { isFailure, isLeadershipLost } from './retry-rules.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -129,7 +130,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       if (slot !== undefined) node.abandon.remove(slot);
       slot = undefined;
     };
-    const pending = send(transport, node.url, {
+    const sent: UpstreamRequest = {
       method,
       target,
       headers,
@@ -141,7 +142,10 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       isBlockingQuery: isBlocking,
       timeoutMs: limitMs(request, settings),
       onStart,
-    });
+    };
+    let pending = send(transport, node.url, sent);
+    if (body.kind === 'stream' && limitsUpload(kind))
+      pending = pending.catch((error: unknown) => refusalAfter(error, upstream, node.url, sent));
     return pending.then(
       (response) => {
         if (response.status === 429) return throwIfRefused(node, response).finally(() => settle(false));
