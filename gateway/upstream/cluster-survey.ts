@@ -14,6 +14,7 @@ export interface SurveyOptions {
   readonly seeds: readonly string[];
   readonly get: Get;
   readonly awaited?: AwaitedServices;
+  readonly product?: { wasSilent(url: string): boolean };
   readonly isLongRunning: boolean;
   readonly clock: Clock;
 }
@@ -40,14 +41,17 @@ export class ClusterSurvey {
 
   /** Lets the order of the seeds decide between clusters, so that all gateways and their processes choose alike. */
   async chooseFirst(url: string, listing: PoolListing): Promise<void> {
-    const { clock, cluster, isLongRunning, seeds } = this.#options;
+    const { clock, cluster, isLongRunning, product, seeds } = this.#options;
     const isListed = (seed: string) =>
       seed === url ||
       listing.agents.some((agent) => agent.url === seed && agent.isAlive && agent.cluster !== undefined);
     const listings = await Promise.all(
-      (isLongRunning ? seeds : seeds.slice(0, MAX_EXTRA_AGENTS)).map(async (seed) =>
-        isListed(seed) ? listing : Promise.race([this.#list(seed), sleep(clock, FIRST_CHOICE_MS)]),
-      ),
+      (isLongRunning ? seeds : seeds.slice(0, MAX_EXTRA_AGENTS)).map(async (seed) => {
+        if (isListed(seed)) return listing;
+        return product?.wasSilent(seed)
+          ? undefined
+          : Promise.race([this.#list(seed), sleep(clock, FIRST_CHOICE_MS)]);
+      }),
     );
     cluster.chooseAmong([...listings.flatMap((each) => each ?? []), listing]);
     for (const [i, each] of listings.entries()) if (each !== undefined) cluster.accepts(seeds[i] ?? '', each);

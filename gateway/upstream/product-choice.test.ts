@@ -14,15 +14,16 @@ import { internalRead } from './request.ts';
 import { UpstreamError } from './transport.ts';
 
 const ID = 'a'.repeat(16);
+const DELAYS_MS = { slow: 900, slower: 1300, slowest: 1500 };
 
 describe.each([
   ['Node.js', true],
   ['Workers', false],
 ])('on %s', (_, isLongRunning) => {
-  /** @param agents `consul`, `proconsul`, `masked` (a proxy hides the internal paths) or `down`, by name */
-  async function setUp(agents, settings = {}, durableState = undefined) {
+  /** @param agents `consul`, `proconsul`, `masked` (a proxy hides the internal paths), `down` or `silent`, by name */
+  async function setUp(agents, settings = {}, durableState = undefined, cluster = { migration: 'none' }) {
     const env = simulatedEnv(1);
-    const cluster = { isMigrated: false };
+    const startMs = env.clock.monotonicMs();
     const lines = [];
     const log = (text, fields) => lines.push(`${text} ${fields?.url ?? ''}`);
     const logger = { ...silentLogger, info: log, warn: log, named: () => logger };
@@ -37,7 +38,7 @@ describe.each([
       if (method === 'OPTIONS') return textResponse(200, '');
       if (target.startsWith('/v1/status/leader')) return json('10.0.0.1:8300');
       if (target === '/v1/agent/self') return json({ Config: { NodeName: name, Server: name[0] === 's' } });
-      if (target.includes('/holders/')) return json({ Nodes: [], IsMigrated: cluster.isMigrated });
+      if (target.includes('/holders/')) return json({ Nodes: [], Migration: cluster.migration });
       if (target !== POOL_PATH) return textResponse(200, `${kind} ${name}`);
       const members = Object.keys(agents).filter((each) => agents[each] === 'proconsul');
       const listed = members.map((node) => ({
@@ -56,10 +57,16 @@ describe.each([
         { pollMs: 1000, ...settings },
       ),
       transport: {
-        send: (url, request) =>
-          sleep(env.clock, url.endsWith('slow') ? 900 : 1).then(() =>
-            respond(new URL(url).hostname, request),
-          ),
+        send: async (url, request) => {
+          const name = new URL(url).hostname;
+          const isLate = name === 'late' && env.clock.monotonicMs() - startMs < 2000;
+          if (agents[name] !== 'silent' && !isLate) {
+            await sleep(env.clock, DELAYS_MS[name] ?? 1);
+            return respond(name, request);
+          }
+          await sleep(env.clock, request.timeoutMs);
+          throw new UpstreamError('timeout', 'response timed out');
+        },
         forget: () => undefined,
         close: async () => undefined,
       },
@@ -70,6 +77,7 @@ describe.each([
       logger,
     });
     if (isLongRunning) gateway.poller.start();
+    const listed = gateway.poller.refresh().then(() => env.clock.monotonicMs() - startMs);
     const pass = async (seconds) => {
       for (let i = 0; i < seconds; i++) {
         void gateway.poller.refreshIfStale();
@@ -91,7 +99,7 @@ describe.each([
     const products = async () => [...new Set((await served()).map((each) => each.split(' ')[0]))];
     const urls = () => gateway.pool.nodes().map(({ url }) => url.slice('http://'.length));
     await pass(3);
-    return { cluster, lines, pass, products, urls };
+    return { cluster, lines, listed, pass, products, urls };
   }
 
   test.each([
@@ -141,7 +149,7 @@ describe.each([
     await pass(5);
     expect(await products()).toEqual(['failed']);
     agents.s1 = 'consul';
-    cluster.isMigrated = true;
+    cluster.migration = 'finished';
     await pass(5);
     expect(await products()).toEqual(['consul']);
     agents.s1 = 'down';
@@ -165,12 +173,35 @@ describe.each([
     expect(await products()).toEqual([expected]);
   });
 
-  if (isLongRunning)
-    test('a slow first entry still decides', async () => {
-      const { pass, products } = await setUp({ slow: 'consul', s1: 'proconsul', s2: 'proconsul' });
-      await pass(3);
+  test.each(['none', 'finished'])(
+    'a silent first entry is awaited once if the migration is %s',
+    async (migration) => {
+      const { listed, pass } = await setUp({ gone: 'silent', s1: 'proconsul' }, {}, undefined, { migration });
+      await pass(4);
+      // A Worker asks one agent at a time.
+      expect(await listed).toBeLessThan(isLongRunning ? 2100 : 3100);
+    },
+  );
+
+  if (isLongRunning) {
+    test.each([
+      { slow: 'consul', s1: 'proconsul', s2: 'proconsul' },
+      { slowest: 'consul', slower: 'proconsul' },
+    ])('a slow first entry still decides in %j', async (agents) => {
+      const { pass, products } = await setUp(agents);
+      await pass(5);
       expect(await products()).toEqual(['consul']);
     });
+
+    test.each(['running', undefined])(
+      'a first entry may be silent for 2 s if the migration is %s',
+      async (migration) => {
+        const { pass, urls } = await setUp({ late: 'consul', s1: 'proconsul' }, {}, undefined, { migration });
+        await pass(2);
+        expect(urls()).toEqual(['late']);
+      },
+    );
+  }
 
   test('the saved choice outranks the first entry', async () => {
     const state = createMemoryState(1e6, () => 0);

@@ -49,10 +49,10 @@ const CONSUL_FENCE = [
   CLUSTER_HEADER,
   formatIdentity({ id: NO_CLUSTER, createdMs: 0, recoveries: 0, survivors: 0 }),
 ];
-/** Any ID will do. Unlike the migration's state, this read needs no permission. */
-const MIGRATED_PATH = '/v1/internal/proconsul/holders/service/consul';
+/** Unlike the migration's own endpoint, this read needs no permission. */
+const MIGRATION_PATH = '/v1/internal/proconsul/holders/service/consul';
 const TIMEOUT_MS = 2000;
-/** How long the choice of Proconsul waits for an earlier seed that is not its member. Consul may still have the keys. */
+/** How long the choice of Proconsul waits for an earlier seed that is likely to be Consul's, which may still have the keys. */
 const CONSUL_PATIENCE_MS = 4000;
 /** The intervals between reviews of the dropped agents, with and without a leader. */
 const REVIEW_MS = 5000;
@@ -68,6 +68,9 @@ const withConsulFence = derivedHeaders((headers) => [
 export class ProductChoice {
   readonly #options: ProductChoiceOptions;
   readonly #dropped = new Set<string>();
+  /** From the first choice: the seeds that lack the pool endpoint, and when it stopped waiting for each silent one. */
+  readonly #withoutPool = new Set<string>();
+  readonly #silentAtMs = new Map<string, number>();
   #product: Product | undefined;
   #reviewedMs = Number.NEGATIVE_INFINITY;
   #isReviewing = false;
@@ -86,6 +89,12 @@ export class ProductChoice {
   /** Resumes the choice from before a restart. */
   resume(product: Product | undefined): void {
     this.#product ??= product;
+  }
+
+  /** Whether the first choice has just waited for this seed in vain. */
+  wasSilent(url: string): boolean {
+    const atMs = this.#silentAtMs.get(url);
+    return atMs !== undefined && this.#options.clock.monotonicMs() - atMs < FIRST_CHOICE_MS;
   }
 
   /** The transport, on which an agent of the other product looks unreachable. */
@@ -126,10 +135,15 @@ export class ProductChoice {
     if (found.every((each) => each === other)) return 'it has every address in GATEWAY_NODES (-nodes)';
     if (other === 'consul' || found.some((each) => each !== other && each !== 'silent')) return undefined;
     const url = this.#options.seeds[found.indexOf(other)];
-    const response = url === undefined ? undefined : await this.#ask(url, 'GET', MIGRATED_PATH);
-    return response?.status === 200 && fieldOf(jsonOf(response), 'IsMigrated') === true
+    return url !== undefined && (await this.#migrationAt(url)) === 'finished'
       ? 'no Consul agent responds, and the migration is finished'
       : undefined;
+  }
+
+  /** @returns undefined if the agent cannot tell, as before 0.10.0 */
+  async #migrationAt(url: string): Promise<unknown> {
+    const response = await this.#ask(url, 'GET', MIGRATION_PATH);
+    return response?.status === 200 ? fieldOf(jsonOf(response), 'Migration') : undefined;
   }
 
   #changeOver(product: Product, reason: string, found: readonly Finding[]): void {
@@ -154,6 +168,8 @@ export class ProductChoice {
   }
 
   async #sendPoll(url: string, request: UpstreamRequest): Promise<UpstreamResponse> {
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
     const isConsul = this.#product === 'consul';
     const response = await (isConsul
       ? this.#sendToConsul(url, request)
@@ -162,7 +178,8 @@ export class ProductChoice {
     if (response.status === (isConsul ? 404 : 200) && this.#product !== undefined) return response;
     const found = await this.#classify(url, response);
     if (!isProduct(found)) return response;
-    if (this.#product === undefined) this.resume((await this.#firstProduct(url, response)) ?? found);
+    if (this.#product === undefined)
+      this.resume((await this.#firstProduct(url, response, clock.monotonicMs() - startMs)) ?? found);
     if (found === this.#product) return response;
     this.#note(url, found);
     throw this.#refusal();
@@ -195,20 +212,29 @@ export class ProductChoice {
     throw this.#refusal();
   }
 
-  /** The product of the first seed before `url` that responds, so that all gateways and their processes choose alike. */
-  async #firstProduct(url: string, response: UpstreamResponse): Promise<Product | undefined> {
+  /**
+   * The product of the first seed before `url` that responds, so that all gateways and their processes choose alike.
+   *
+   * @param tookMs how long `url` took. The other seeds may be as distant.
+   */
+  async #firstProduct(url: string, response: UpstreamResponse, tookMs: number): Promise<Product | undefined> {
     const { clock, isLongRunning, seeds } = this.#options;
     const listed = parsePool(jsonOf(response), url.startsWith('https:'))?.agents ?? [];
     const end = seeds.findIndex(
       (seed) => seed === url || listed.some((each) => each.url === seed && each.isAlive),
     );
     const earlier = seeds.slice(0, end === -1 ? undefined : end);
-    const examine = (seed: string) => {
-      const isPatient = isLongRunning && response.status === 200 && !listed.some((each) => each.url === seed);
-      const found = this.#examine(seed).then((first) =>
-        isPatient && !isProduct(first) ? this.#examine(seed) : first,
-      );
-      return Promise.race([found, sleep(clock, isPatient ? CONSUL_PATIENCE_MS : FIRST_CHOICE_MS)]);
+    const examine = async (seed: string) => {
+      const endMs = clock.monotonicMs() + CONSUL_PATIENCE_MS;
+      const examined = this.#examine(seed);
+      let found = await Promise.race([examined, sleep(clock, FIRST_CHOICE_MS + tookMs)]);
+      const isStranger = response.status === 200 && !listed.some((each) => each.url === seed);
+      if (!isProduct(found) && isLongRunning && isStranger && (await this.#isLikelyConsul(seed, url))) {
+        const again = examined.then((first) => (isProduct(first) ? first : this.#examine(seed)));
+        found = await Promise.race([again, sleep(clock, Math.max(0, endMs - clock.monotonicMs()))]);
+      }
+      if (found === undefined) this.#silentAtMs.set(seed, clock.monotonicMs());
+      return found;
     };
     if (isLongRunning) return (await Promise.all(earlier.map(examine))).find(isProduct);
     // A Worker has few subrequests.
@@ -217,6 +243,12 @@ export class ProductChoice {
       if (isProduct(found)) return found;
     }
     return undefined;
+  }
+
+  /** @param member an agent of Proconsul */
+  async #isLikelyConsul(seed: string, member: string): Promise<boolean> {
+    const migration = await this.#migrationAt(member);
+    return this.#withoutPool.has(seed) || (migration !== 'none' && migration !== 'finished');
   }
 
   async #examine(url: string): Promise<Finding> {
@@ -229,6 +261,7 @@ export class ProductChoice {
   async #classify(url: string, response: UpstreamResponse): Promise<Finding> {
     if (response.status === 200) return Array.isArray(jsonOf(response)) ? 'proconsul' : 'unclear';
     if (response.status !== 404) return 'unclear';
+    if (this.#product === undefined) this.#withoutPool.add(url);
     // A proxy may hide Proconsul's internal paths, or have no agent behind it.
     const status = (await this.#ask(url, PING.method, PING.target, CONSUL_FENCE))?.status;
     return status === WRONG_CLUSTER_STATUS ? 'proconsul' : status === 200 ? 'consul' : 'unclear';

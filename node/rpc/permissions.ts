@@ -280,7 +280,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogHolders: {
     filter: {
       by: ['node', 'service'],
-      keep({ Carrier, Instances, IsMigrated, IsOtherCase, LeftBehind, Nodes, Services }, aclFilter) {
+      keep({ Carrier, Instances, IsOtherCase, LeftBehind, Migration, Nodes, Services }, aclFilter) {
         const seen = aclFilter.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
           return (
@@ -304,7 +304,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
               aclFilter.canRead('service', Services[Nodes.indexOf(Node)] ?? ''),
             ),
           }),
-          ...(IsMigrated && { IsMigrated }),
+          ...(Migration && { Migration }),
         };
       },
     },

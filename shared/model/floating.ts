@@ -97,7 +97,9 @@ export const Holders = struct('The nodes that have a service or check with a giv
       'Those of the nodes on which a finished migration has left the service behind.',
     ),
   ),
-  IsMigrated: optional(bool('A migration from Consul has finished.')),
+  Migration: optional(
+    choice('For the service `consul`: the state of a migration.', 'none', 'running', 'finished'),
+  ),
 });
 export type Holders = Static<typeof Holders>;
 

@@ -244,6 +244,7 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     const copy = isLeft ? tables.nodes.get(node)?.node : undefined;
     return copy ? { Node: copy.Node, Address: instanceOn(node).Address || copy.Address } : [];
   });
+  const isAboutCluster = isService && id === 'consul';
   const value = {
     Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
     Services: nodes.map((node) => nameOn(node) ?? ''),
@@ -251,13 +252,24 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     Carrier: carrier ?? null,
     ...(carrier !== undefined && isOtherCase && { IsOtherCase: true }),
     ...(LeftBehind.length > 0 && { LeftBehind }),
-    ...(tables.migrationLedger.get(byteText(FINISHED)) !== undefined && { IsMigrated: true }),
+    ...(isAboutCluster && { Migration: migrationState(tables) }),
   };
   return resultFrom(
     ['nodes', 'services', 'floating', ...(isService ? [] : (['checks'] as const))],
-    [topic.nodes, topic.services, topic.floating, ...(isService ? [] : [topic.checksInState('any')])],
+    [
+      topic.nodes,
+      topic.services,
+      topic.floating,
+      ...(isService ? [] : [topic.checksInState('any')]),
+      ...(isAboutCluster ? [topic.migration] : []),
+    ],
     value,
   );
+}
+
+function migrationState({ migration, migrationLedger }: Tables): 'none' | 'running' | 'finished' {
+  if (migration.size > 0) return 'running';
+  return migrationLedger.get(byteText(FINISHED)) === undefined ? 'none' : 'finished';
 }
 
 function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
