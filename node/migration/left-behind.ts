@@ -60,9 +60,13 @@ export function describeLeft({ id, node }: LeftInstance): string {
 
 /** One instance at a time: removing the node would also remove what was registered on it here. */
 export function removalCommand({ id, node }: LeftInstance): string {
-  return printable(`proconsul catalog deregister -node=${quoted(node)} -service-id=${quoted(id)}`);
+  return `proconsul catalog deregister -node=${quoted(node)} -service-id=${quoted(id)}`;
 }
 
+/** Control characters are escaped, because any replacement would name another instance. */
 function quoted(word: string): string {
-  return /^[\w.:@/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  if (/^[\w.:@/-]+$/.test(word)) return word;
+  const escaped = (text: string) =>
+    `'$'${[...Buffer.from(text)].map((byte) => `\\x${byte.toString(16)}`).join('')}''`;
+  return `'${word.replaceAll("'", "'\\''").replace(/\p{Cc}+/gu, escaped)}'`;
 }
