@@ -35,6 +35,8 @@ const HOSTS = ['old', 'm1', 'm2', 'new'];
 const [OLD, M1, M2, NEW] = HOSTS.map((_, i) => serverAddress(i));
 const TOKEN = '11111111-1111-1111-1111-111111111111';
 const POLL_MS = 500;
+/** From the gateway's restart, which takes seconds on a busy machine. */
+const REGAIN_MS = 20_000;
 const IN_CONSUL = `export CONSUL_HTTP_ADDR=https://${OLD}:8501 CONSUL_HTTP_TOKEN=${TOKEN} CONSUL_CACERT=tls/ca.pem \\
   CONSUL_CLIENT_CERT=tls/client.pem CONSUL_CLIENT_KEY=tls/client-key.pem`;
 /** The guide adds these flags for a Consul that requires client certificates. */
@@ -92,7 +94,9 @@ describe.runIf(canRun)('a reader of both guides', () => {
     await eventually(() => words.every((word, i) => count(word) >= before[i] + times), words.join());
     expect(said.filter((line) => line.startsWith('lost'))).toEqual([]);
   }
-  const works = () => says(6, 'beat', 'found', 'locked', 'target');
+  /** The clients of the gateway that the guide restarts. */
+  const failures = () => said.filter((line) => /^failed (heartbeat|lookup|holder|rival)/.test(line));
+  const works = () => says(6, 'beat', 'found', 'holding', 'refused rival', 'target');
 
   beforeAll(async () => {
     network = Network.create(HOSTS.length);
@@ -141,11 +145,11 @@ describe.runIf(canRun)('a reader of both guides', () => {
     folder.remove();
   });
 
-  test('leaves Consul without losing an instance or keeping a dead one', async () => {
+  test('leaves Consul without losing an instance, keeping a dead one or doubling a lock', async () => {
     onTestFailed(() => {
       for (const name of ['gateway.log', 'mixed.log', 'bare.log', ...HOSTS.map((host) => `${host}/log`)])
         process.stderr.write(`${name}\n${log(name).slice(-2000)}\n`);
-      process.stderr.write(`observer\n${said.slice(-20).join('\n')}\n`);
+      process.stderr.write(`observer\n${[...new Set(said)].join('\n')}\n`);
     });
     await run('hub', `${IN_CONSUL}\n${createToken}${startGateway}echo $! >gateway.pid\n${tryIt}`);
     await eventually(async () => (await run('hub', dig)).includes('10.0.0.5'), 'DNS', POLL_MS);
@@ -188,10 +192,7 @@ describe.runIf(canRun)('a reader of both guides', () => {
     // A listed client moves, with the observer's instance.
     const [first] = await nodesOf('app');
     const second = first === 'm1' ? 'm2' : 'm1';
-    writeFileSync(at('no-gateway'), '');
-    await says(1, 'paused heartbeat', 'paused lookup');
     await migrating(move, first);
-    rmSync(at('no-gateway'));
     await logs('gateway.log', 'dropping an agent that belongs to Proconsul');
     await works();
 
@@ -215,18 +216,33 @@ describe.runIf(canRun)('a reader of both guides', () => {
     );
     await logs('mixed.log', 'dropping an agent that belongs to Proconsul');
 
-    writeFileSync(at('no-locks'), '');
-    await says(1, 'paused first', 'paused second');
+    await says(2, 'refused mixed', 'failed moved: Error: PUT http://127.0.0.1:8500/v1/kv/app/lock');
+
+    // Sessions do not move, so the key does not while it is locked.
+    expect(await migrating(`${moveKeys.trim()} || true`)).toMatch(/Cannot move .*app\/lock/);
+    await works();
+    expect([count('acquired holder'), failures()]).toEqual([1, []]);
+    writeFileSync(at('stop-holders'), '');
+    await says(1, 'stopped holder', 'stopped rival', 'stopped mixed');
     await migrating(moveKeys);
-    writeFileSync(at('no-gateway'), '');
-    await says(1, 'paused heartbeat', 'paused lookup');
+    // Programs that start again too early still reach Consul, where the lock is guarded.
+    rmSync(at('stop-holders'));
+    const winsInConsul = () => ['holder', 'rival', 'mixed'].map((name) => count(`acquired ${name}`));
+    const wins = winsInConsul();
+    await says(4, 'acquired moved', 'refused holder', 'refused rival', 'refused mixed');
+    expect([winsInConsul(), failures()]).toEqual([wins, []]);
     await run(
       'hub',
       `pid=$(cat gateway.pid); kill $pid; while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done`,
     );
-    await run('hub', `${API}\n${switchGateway}${moveInstance}`);
-    for (const flag of ['no-gateway', 'no-locks']) rmSync(at(flag));
+    const restartMs = performance.now();
+    const switched = run('hub', `${API}\n${switchGateway}${moveInstance}`);
+    await eventually(() => count('acquired holder') === 2, 'the holder to regain the lock');
+    expect(performance.now() - restartMs).toBeLessThan(REGAIN_MS);
+    await switched;
     await works();
+    const duringRestart = failures();
+    expect(duringRestart.filter((line) => !line.includes('fetch failed'))).toEqual([]);
     await curl('agent/service/deregister/app-1', {}, { port: 8511 });
     await migrating(move, second);
 
@@ -260,5 +276,12 @@ describe.runIf(canRun)('a reader of both guides', () => {
     await curl('agent/service/deregister/web-1', {});
     await eventually(async () => (await nodesOf('web')).length === 0, 'no instance of web', POLL_MS);
     await works();
+    await eventually(
+      async () => /^Warning: agent-never-reached: .*refuses its client certificate/m.test(await doctor()),
+      'doctor to report the gateway without a certificate',
+      4 * POLL_MS,
+    );
+    await says(2, 'refused mixed', 'refused moved');
+    expect([count('acquired holder'), failures()]).toEqual([2, duringRestart]);
   });
 });
