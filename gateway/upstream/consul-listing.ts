@@ -14,6 +14,7 @@ export interface ConsulListerOptions {
   /** False where a request may not wait for another request's work (Workers). */
   readonly isLongRunning: boolean;
   readonly clock: Clock;
+  readonly product?: { wasSilent(url: string): boolean };
 }
 
 /** From `/v1/agent/self`, which needs `agent:read`. It outlasts the agent, so that errors can name it. */
@@ -44,9 +45,10 @@ const PATIENCE_MS = 200;
 const PING_AFTER_MS = 400;
 /** On Workers a late response may be lost with its request, so an agent that is down is awaited this often. */
 const RECHECK_MS = 10_000;
+const NO_RESPONSE = { identity: undefined, isAlive: false, leader: undefined, commonHeaders: undefined };
 
 /** One frozen agent must delay neither the requests that wait for a listing nor the detection of a new leader. */
-export function createConsulLister({ seeds, width, isLongRunning, clock }: ConsulListerOptions) {
+export function createConsulLister({ seeds, width, isLongRunning, clock, product }: ConsulListerOptions) {
   const reports = new Map<string, Report>();
   const pending = new Map<string, Promise<void>>();
 
@@ -67,6 +69,11 @@ export function createConsulLister({ seeds, width, isLongRunning, clock }: Consu
   };
 
   return async (get: Get): Promise<PoolListing> => {
+    // The choice between Consul and Proconsul has already waited for these.
+    for (const url of seeds) {
+      if (reports.has(url) || !product?.wasSilent(url)) continue;
+      reports.set(url, { ...NO_RESPONSE, url, atMs: clock.monotonicMs() });
+    }
     const awaited = new Set(seeds.filter((url) => !mayLag(url)));
     // Each agent takes two requests.
     const round = inParallel(seeds, Math.ceil(width / 2), async (url) => {
@@ -141,6 +148,7 @@ function listingOf(reports: readonly Report[]): PoolListing {
   // A frozen leader's last report is the oldest.
   const leading = reports.toSorted((a, b) => b.atMs - a.atMs).find(claimsLeadership);
   const identities = reports.flatMap(({ identity }) => identity ?? []);
+  const isDenying = identities.length > 0 && identities.every((each) => each.deniesUnknownAddresses);
   return {
     agents: reports.map(({ identity, isAlive, leader, url }) => ({
       name: identity?.name ?? '',
@@ -156,7 +164,7 @@ function listingOf(reports: readonly Report[]): PoolListing {
     source: 'configured-agents',
     backend: backendWithoutPool(reports.find(({ leader }) => leader !== undefined)?.leader),
     members: Math.max(0, ...reports.map(({ identity, isAlive }) => (isAlive && identity?.members) || 0)),
-    deniesUnknownAddresses: identities.length > 0 && identities.every((each) => each.deniesUnknownAddresses),
+    ...(isDenying && { deniesUnknownAddresses: true }),
     commonHeaders: reports.find(({ commonHeaders }) => commonHeaders)?.commonHeaders,
   };
 }

@@ -99,7 +99,7 @@ describe.each([
     const products = async () => [...new Set((await served()).map((each) => each.split(' ')[0]))];
     const urls = () => gateway.pool.nodes().map(({ url }) => url.slice('http://'.length));
     await pass(3);
-    return { cluster, lines, listed, pass, products, urls };
+    return { cluster, gateway, lines, listed, pass, products, urls };
   }
 
   test.each([
@@ -180,6 +180,16 @@ describe.each([
       await pass(4);
       // A Worker asks one agent at a time.
       expect(await listed).toBeLessThan(isLongRunning ? 2100 : 3100);
+    },
+  );
+
+  test.each(['consul', 'proconsul'])(
+    'waiting for a silent entry is neither repeated nor taken for the distance to %s',
+    async (product) => {
+      const { gateway, listed, pass } = await setUp({ gone: 'silent', s1: product }, { pollMs: 60_000 });
+      await pass(6);
+      expect(await listed).toBeLessThan(isLongRunning ? 2100 : 3300);
+      expect(gateway.poller.roundTrips.distanceMs()).toBe(0);
     },
   );
 

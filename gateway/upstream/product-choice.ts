@@ -23,6 +23,7 @@ import { FIRST_CHOICE_MS, MAX_EXTRA_AGENTS } from './cluster-survey.ts';
 import { fanOutWidth } from './connection-limits.ts';
 import type { NodePool } from './node-pool.ts';
 import { fieldOf, POOL_PATH, parsePool } from './pool-listing.ts';
+import { noteHeld } from './round-trips.ts';
 import { PING, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 export type Product = 'consul' | 'proconsul';
@@ -176,10 +177,12 @@ export class ProductChoice {
       : this.#options.transport.send(url, request));
     this.#hasIdentity ||= headerOf(response.headers, CLUSTER_HEADER) !== undefined;
     if (response.status === (isConsul ? 404 : 200) && this.#product !== undefined) return response;
+    const arrivedMs = clock.monotonicMs();
     const found = await this.#classify(url, response);
     if (!isProduct(found)) return response;
     if (this.#product === undefined)
       this.resume((await this.#firstProduct(url, response, clock.monotonicMs() - startMs)) ?? found);
+    noteHeld(response, clock.monotonicMs() - arrivedMs);
     if (found === this.#product) return response;
     this.#note(url, found);
     throw this.#refusal();

@@ -1,6 +1,7 @@
 /** Measures how far away the agents are, so that time limits meant for a local network do not take distance for failure. */
 
 import type { Clock } from '../../shared/env.ts';
+import type { UpstreamResponse } from '../http/message.ts';
 import type { PoolNode } from './node-pool.ts';
 import type { Get } from './pool-listing.ts';
 
@@ -19,6 +20,13 @@ const TRIAL_INTERVAL_MS = 60_000;
 /** The part of a round trip by which time limits are extended: none on a local network, and at most a second. */
 export function distanceOf(roundTripMs: number): number {
   return roundTripMs < MIN_DISTANCE_MS ? 0 : Math.min(roundTripMs, MAX_DISTANCE_MS);
+}
+
+const heldMs = new WeakMap<UpstreamResponse, number>();
+
+/** Keeps the time for which the gateway has held back a response out of its round trip. */
+export function noteHeld(response: UpstreamResponse, ms: number): void {
+  heldMs.set(response, ms);
 }
 
 /**
@@ -74,7 +82,8 @@ export class RoundTrips {
       // An error may have waited for a leader, or come from a proxy.
       if (url !== node.url || response.status >= 500) return response;
       const earlier = this.#samples.get(node)?.slice(1 - SAMPLES) ?? [];
-      this.#samples.set(node, [...earlier, this.#clock.monotonicMs() - startMs]);
+      const tookMs = this.#clock.monotonicMs() - startMs - (heldMs.get(response) ?? 0);
+      this.#samples.set(node, [...earlier, tookMs]);
       if (purpose === 'poll' || this.#polled === undefined) this.#polled = node;
       return response;
     };
