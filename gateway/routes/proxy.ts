@@ -15,6 +15,7 @@ import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstr
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/before-consul.ts';
 import { assignedNodeOf } from './virtual-agent/call.ts';
+import { durationOf, sendTimed } from './virtual-agent/timed-maintenance.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 
 export interface AgentCallDependencies extends Upstream {
@@ -127,6 +128,15 @@ function callServers({ cached, poller }: Dependencies, request: PoolRequest): Pr
 }
 
 function callAgent(
+  services: AgentCallDependencies,
+  request: PoolRequest,
+  name: string | undefined,
+): Promise<UpstreamResponse> {
+  if (durationOf(request) === undefined) return routeAgentCall(services, request, name);
+  return sendTimed(services, request, (timed) => routeAgentCall(services, timed, name));
+}
+
+function routeAgentCall(
   { virtualAgent, pool, poller, sendTo }: AgentCallDependencies,
   request: PoolRequest,
   name: string | undefined,

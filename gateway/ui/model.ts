@@ -6,6 +6,7 @@
 import type { RemovedService } from '../../shared/consumers/removed-services.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import { compareStates, INSTANCE_STATES, type InstanceState } from '../../shared/model/instance-state.ts';
+import { maintenanceEndOf } from '../../shared/model/timed-maintenance.ts';
 import type { Outage } from '../../shared/model/ui.ts';
 import { byName } from './format.ts';
 
@@ -61,6 +62,8 @@ export interface Check {
   /** Empty for checks that do not run periodically, such as TTL checks. */
   readonly interval: string;
   readonly notes: string;
+  /** The time at which maintenance ends by itself, in RFC 3339. */
+  readonly end?: string | undefined;
   readonly output: string;
   readonly node: string;
   /** Empty for a node check. */
@@ -325,6 +328,7 @@ export function readChecks(json: unknown): Check[] {
       type: text(row.Type),
       interval: text(row.Interval),
       notes: text(row.Notes),
+      end: maintenanceEndOf({ CheckID: text(row.CheckID), Output: text(row.Output) }),
       output: text(row.Output),
       node: text(row.Node),
       serviceId: text(row.ServiceID),

@@ -142,9 +142,8 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     relayRecheck: (...args) => local.relayRecheck(...args),
     reportGateway: (...args) => local.reportGateway(...args),
     isIsolated: (checkId) => local.isIsolated(checkId),
-    setNodeMaintenance: (caller, enable, reason) => local.setNodeMaintenance(caller, enable, reason),
-    setServiceMaintenance: (caller, serviceId, enable, reason, isFloating) =>
-      local.setServiceMaintenance(caller, serviceId, enable, reason, isFloating),
+    setNodeMaintenance: (...request) => local.setNodeMaintenance(...request),
+    setServiceMaintenance: (...request) => local.setServiceMaintenance(...request),
 
     fireEvent: (event, options) => fireUserEvent(core.backend, env.random, event, options),
     events: () => parts.events.list(),

@@ -188,16 +188,22 @@ export interface LocalOperations {
   reportGateway(report: GatewayReport, token: string): void;
   /** Whether this floating check may have moved, because the agent has no contact with the leader. */
   isIsolated(checkId: string): boolean;
-  /** Enabling first moves the agent's floating services away. */
-  setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
-  /** With `isFloating`, also applies to a floating service placed on another agent. */
+  /**
+   * Enabling first moves the agent's floating services away.
+   *
+   * @param forMs the time after which maintenance ends by itself
+   * @returns warnings
+   */
+  setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string, forMs?: number): Promise<string[]>;
+  /** The same for a service. With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(
     caller: AgentCaller,
     serviceId: string,
     enable: boolean,
     reason: string,
     isFloating?: boolean,
-  ): Promise<void>;
+    forMs?: number,
+  ): Promise<string[]>;
 }
 
 /** The caller of a write to the agent's services or checks. */

@@ -6,6 +6,7 @@ import { unmanagedReason } from '../instances/unmanaged.ts';
 import { namingAbsence } from '../model/api/support.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
+import { explainTimedRefusal, maintenanceQuery } from '../model/timed-maintenance.ts';
 
 export interface RegistryRequest {
   readonly method: 'GET' | 'POST' | 'PUT';
@@ -60,7 +61,8 @@ export function mergeInstances(
     // Only the servers know the node's checks, so their report of the health is kept.
     const reported = merged.get(instanceKey(instance)) ?? instance;
     const { Status, Maintenance } = reported;
-    merged.set(instanceKey(instance), { ...reported, ...instance, Status, Maintenance });
+    const { MaintenanceEnd: _, ...own } = instance;
+    merged.set(instanceKey(instance), { ...reported, ...own, Status, Maintenance });
   }
   const { compare } = new Intl.Collator('en', { numeric: true });
   return [...Map.groupBy(merged.values(), idKey).values()]
@@ -101,13 +103,16 @@ export function deregister(send: Send, instance: RegisteredInstance): Promise<st
   );
 }
 
+/** @param forMs the time after which it ends by itself */
 export function setMaintenance(
   send: Send,
   instance: RegisteredInstance,
   enable: boolean,
   reason: string,
+  forMs?: number,
 ): Promise<string> {
-  return send(requestFor(instance, 'maintenance', { enable: String(enable), reason }));
+  const query = { ...maintenanceQuery(enable, forMs), reason };
+  return send(requestFor(instance, 'maintenance', query)).catch(explainTimedRefusal);
 }
 
 /** A move changes a floating service's version. Repeats the write once if its definition is still the same. */

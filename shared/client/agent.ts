@@ -3,10 +3,19 @@
 import type { AgentSelf, AgentService, Member } from '../model/agent.ts';
 import type { HealthCheck } from '../model/catalog.ts';
 import type { CheckRegistration, CheckUpdate, ServiceRegistration } from '../model/requests.ts';
+import { explainTimedRefusal, maintenanceQuery } from '../model/timed-maintenance.ts';
 import { type Calls, pathSegment } from './calls.ts';
 import type { WriteOptions } from './transport.ts';
 
 type Signal = Pick<WriteOptions, 'signal'>;
+
+interface MaintenanceOptions extends Signal {
+  /**
+   * Ends maintenance after this many milliseconds. Maintenance that already has no end stays as it is. Consul and
+   * releases before 0.10.0 refuse it with 400.
+   */
+  readonly forMs?: number;
+}
 
 export interface AgentServices {
   /** Returns the services keyed by ID. */
@@ -20,7 +29,7 @@ export interface AgentServices {
     options?: Signal & { readonly replacesChecks?: boolean },
   ): Promise<void>;
   deregister(id: string, options?: Signal): Promise<void>;
-  setMaintenance(id: string, isOn: boolean, reason?: string, options?: Signal): Promise<void>;
+  setMaintenance(id: string, isOn: boolean, reason?: string, options?: MaintenanceOptions): Promise<void>;
   /**
    * Reports that an instance may have crashed. It becomes critical if its port refuses connections. Every client has
    * this method; it is optional so that test doubles need not.
@@ -54,24 +63,24 @@ export interface AgentChecks {
 export interface AgentClient {
   self(options?: Signal): Promise<AgentSelf>;
   members(options?: Signal): Promise<Member[]>;
-  setMaintenance(isOn: boolean, reason?: string, options?: Signal): Promise<void>;
+  setMaintenance(isOn: boolean, reason?: string, options?: MaintenanceOptions): Promise<void>;
   readonly services: AgentServices;
   readonly checks: AgentChecks;
 }
 
 export function createAgentClient(calls: Calls): AgentClient {
-  const { read, write } = calls;
+  const { read } = calls;
   return {
     self: async (options) => (await read<AgentSelf>('/v1/agent/self', {}, options)).value,
     members: async (options) => (await read<Member[] | null>('/v1/agent/members', {}, options)).value ?? [],
-    setMaintenance: (isOn, reason, options) =>
-      write('PUT', '/v1/agent/maintenance', { enable: String(isOn), reason }, undefined, options),
+    setMaintenance: (...request) => setMaintenance(calls, '/v1/agent/maintenance', ...request),
     services: agentServices(calls),
     checks: agentChecks(calls),
   };
 }
 
-function agentServices({ read, write }: Calls): AgentServices {
+function agentServices(calls: Calls): AgentServices {
+  const { read, write } = calls;
   return {
     list: async (filter, options) =>
       (await read<Record<string, AgentService>>('/v1/agent/services', { filter }, options)).value,
@@ -81,13 +90,22 @@ function agentServices({ read, write }: Calls): AgentServices {
     },
     deregister: (id, options) =>
       write('PUT', `/v1/agent/service/deregister/${pathSegment(id)}`, {}, undefined, options),
-    setMaintenance: (id, isOn, reason, options) => {
-      const query = { enable: String(isOn), reason };
-      return write('PUT', `/v1/agent/service/maintenance/${pathSegment(id)}`, query, undefined, options);
-    },
+    setMaintenance: (id, ...request) =>
+      setMaintenance(calls, `/v1/agent/service/maintenance/${pathSegment(id)}`, ...request),
     recheck: (id, options) =>
       write('PUT', `/v1/agent/service/recheck/${pathSegment(id)}`, {}, undefined, options),
   };
+}
+
+function setMaintenance(
+  { write }: Calls,
+  path: string,
+  isOn: boolean,
+  reason?: string,
+  { forMs, ...options }: MaintenanceOptions = {},
+): Promise<void> {
+  const query = { ...maintenanceQuery(isOn, forMs), reason };
+  return write<void>('PUT', path, query, undefined, options).catch(explainTimedRefusal);
 }
 
 function agentChecks({ read, write }: Calls): AgentChecks {

@@ -16,7 +16,10 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
   const times = Count > 1 ? ` ×${Count}` : '';
   switch (Kind) {
     case 'health':
-      if (From === To) return { subject: ServiceID || Node, change: `${To}, new reason`, detail: Detail };
+      if (From === To) {
+        const change = isMaintenanceEntry(entry) ? 'maintenance changed' : `${To}, new reason`;
+        return { subject: ServiceID || Node, change, detail: Detail };
+      }
       return {
         subject: ServiceID || Node,
         change: isMaintenanceEntry(entry) ? `maintenance ${To ? 'started' : 'ended'}` : arrow(From, To),

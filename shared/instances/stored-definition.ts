@@ -5,6 +5,7 @@ import { isEmptyJson } from '../formats/json.ts';
 import type { HealthCheck, Service } from '../model/catalog.ts';
 import { CheckDefinition, type ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
+import { maintenanceEndOf } from '../model/timed-maintenance.ts';
 import { canonical } from './canonical-definition.ts';
 
 export interface StoredService {
@@ -25,11 +26,14 @@ function definitionOf({ service, checks }: StoredService): ServiceDefinition {
 
 export function healthSummary(
   checks: readonly HealthCheck[],
-): Pick<InstanceDefinition, 'Status' | 'Maintenance'> {
+): Pick<InstanceDefinition, 'Status' | 'Maintenance' | 'MaintenanceEnd'> {
   const has = (status: string): boolean => checks.some(({ Status }) => Status === status);
+  const maintenance = checks.find(({ CheckID }) => CheckID.startsWith('_service_maintenance:'));
+  const MaintenanceEnd = maintenanceEndOf(maintenance);
   return {
     Status: ['critical', 'warning', 'passing'].find(has) ?? '',
-    Maintenance: checks.find(({ CheckID }) => CheckID.startsWith('_service_maintenance:'))?.Notes ?? '',
+    Maintenance: maintenance?.Notes ?? '',
+    ...(MaintenanceEnd && { MaintenanceEnd }),
   };
 }
 

@@ -201,6 +201,10 @@ export const FloatingCheckChange = struct(
     node: text(),
     set: listOf(FloatingCheck),
     remove: listOf(text('IDs of checks to be removed.')),
+    maintenanceMs: optional(int('The maintenance check in `set` ends after this time.', { level: 9 })),
+    expiredOutput: optional(
+      text('The maintenance check is removed only if it has this output.', { level: 9 }),
+    ),
     needsUniqueChecks,
     hasStatusCodes,
   },

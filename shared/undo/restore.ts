@@ -4,12 +4,14 @@ import { type BulkFailure, type BulkOptions, writeAll } from '../apply/bulk.ts';
 import { readInstances, register, type Send, setMaintenance, statusOf } from '../apply/registry.ts';
 import { batches, MAX_TXN_OPERATIONS } from '../catalog/transaction-batches.ts';
 import { prefixPath } from '../client/kv.ts';
+import type { Clock } from '../env.ts';
 import { ConsulError, messageOf, SERVICE_MODIFIED } from '../errors.ts';
 import { renderJson } from '../formats/json.ts';
 import { idOf } from '../instances/canonical-definition.ts';
 import type { Node as CatalogNode, HealthEntry, NodeWithServiceList } from '../model/catalog.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
 import type { KvEntry } from '../model/kv.ts';
+import { remainingMs } from '../model/timed-maintenance.ts';
 import { UNDO_KINDS } from '../model/undo.ts';
 import { otherHostText, readJson, type UndoStep } from './plan.ts';
 import { checksToRestore, hasOtherHost } from './values.ts';
@@ -33,7 +35,8 @@ export async function restoreAll(
   options: BulkOptions,
 ): Promise<BulkFailure<UndoStep>[]> {
   const nodes: RestoredNodes = { writes: new Map(), namesById: new Map() };
-  const write = (step: UndoStep): Promise<unknown> => restoreOne(send, step, nodes).catch(explainConflict);
+  const write = (step: UndoStep): Promise<unknown> =>
+    restoreOne(send, step, nodes, options.clock).catch(explainConflict);
   const failures: BulkFailure<UndoStep>[][] = [];
   for (const kind of UNDO_KINDS) {
     const due = steps.filter(({ Kind }) => Kind === kind);
@@ -77,9 +80,14 @@ async function restoreKeyBatches(
   };
 }
 
-async function restoreOne(send: Send, { Before, After }: UndoStep, nodes: RestoredNodes): Promise<unknown> {
+async function restoreOne(
+  send: Send,
+  { Before, After }: UndoStep,
+  nodes: RestoredNodes,
+  clock: Clock,
+): Promise<unknown> {
   if (Before.Key) return restoreKey(send, Before.Key, After?.Key);
-  if (Before.Instance) return restoreInstance(send, Before.Instance, After?.Instance);
+  if (Before.Instance) return restoreInstance(send, Before.Instance, After?.Instance, clock);
   if (Before.Entry) return restoreEntry(send, Before.Entry, After?.Entry, nodes);
   const wanted = Before.Query ?? Before.Policy ?? Before.Role;
   const current = After?.Query ?? After?.Policy ?? After?.Role;
@@ -114,14 +122,23 @@ async function restoreInstance(
   send: Send,
   wanted: InstanceDefinition,
   current: InstanceDefinition | undefined,
+  clock: Clock,
 ): Promise<void> {
   await register(send, wanted.Definition, current && { ...current, isIdShared: false });
-  if (current !== undefined || wanted.Maintenance === '') return;
+  const { Maintenance: reason, MaintenanceEnd: end } = wanted;
+  if (current !== undefined || reason === '') return;
   try {
     const placed = (await readInstances(send, idOf(wanted.Definition))).find(
       ({ Source }) => Source === 'floating',
     );
-    if (placed !== undefined) await setMaintenance(send, placed, true, wanted.Maintenance);
+    const forMs = end === undefined ? undefined : remainingMs(end, clock.nowMs());
+    if (placed === undefined || (forMs !== undefined && forMs <= 0)) return;
+    await setMaintenance(send, placed, true, reason, forMs).catch(async (error: unknown) => {
+      if (forMs === undefined || statusOf(error) !== 400) throw error;
+      // An earlier release's agent has it now. It must not return to discovery early.
+      await setMaintenance(send, placed, true, reason);
+      throw new Error(`its maintenance no longer ends at ${end}. ${messageOf(error)}`);
+    });
   } catch (error) {
     throw new Error(`It is registered again, but not in maintenance mode as it was: ${messageOf(error)}`);
   }

@@ -24,6 +24,7 @@ import {
 import { deliverHeartbeat, relayed } from './relay.ts';
 import { type RetryState, retrying } from './retry.ts';
 import { type Guess, tryShortcut } from './shortcuts.ts';
+import { withRemainingDuration } from './timed-maintenance.ts';
 
 /** A target's response, or for an agent-local instance the lack of one. */
 type Delivery = Responded | Missed;
@@ -45,13 +46,10 @@ const REMOVED: UpstreamResponse = { status: 200, headers: ['Vary', 'Accept-Encod
 
 export function drive(context: Context, given: IdCall): Promise<UpstreamResponse> {
   const { clock } = context;
-  const { blocking } = given.request.kind;
-  const endMs = blocking && clock.monotonicMs() + blocking.waitMs;
+  const startMs = clock.monotonicMs();
   const run = (request: PoolRequest) => {
     const call = { ...given, request };
-    // A blocking query that follows its service to another agent still ends on time.
-    const current = () =>
-      endMs === undefined ? call : { ...call, request: withWait(request, endMs - clock.monotonicMs()) };
+    const current = () => withRemainingTime(call, clock.monotonicMs() - startMs);
     let previous: Location | undefined;
     const lookUp = async (deadlineMs: number) => {
       previous = await locate(context, call, { deadlineMs, previous });
@@ -67,6 +65,14 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   if (given.action !== 'remove' || context.poller.hasLeader()) return context.withKey(run)(request);
   // A key may have to wait for a leader, which an agent-local instance does not need.
   return mayFloat(context, given).then((needsKey) => (needsKey ? context.withKey(run) : run)(request));
+}
+
+/** A blocking query that follows its service to another agent still ends on time, and so does maintenance. */
+function withRemainingTime(call: IdCall, elapsedMs: number): IdCall {
+  const { action, request } = call;
+  const { blocking } = request.kind;
+  if (blocking) return { ...call, request: withWait(request, blocking.waitMs - elapsedMs) };
+  return action === 'change' ? { ...call, request: withRemainingDuration(request, elapsedMs) } : call;
 }
 
 async function attempt(

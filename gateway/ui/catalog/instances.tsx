@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
-import { Facts, Since, StatusIcon, Tags } from '../components/parts.tsx';
+import { Facts, Since, StatusIcon, Tags, Until } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { instanceKeyOf } from '../diagnosis/causes.ts';
 import { findFlapping } from '../diagnosis/flapping.ts';
@@ -182,11 +182,12 @@ function CheckLine({ check, of, onset }: CheckLineProps) {
       <strong>{name}</strong>{' '}
       <span class="quiet">
         {facts.filter(Boolean).join(' · ')}
+        <Until end={check.end} />
         {state === 'maintenance' && onset ? ' · ' : ' '}
         {isFailing && <Since onset={onset} />}
       </span>{' '}
       {!isFailing && <code class="quiet">{output}</code>}
-      {isFailing && output !== '' && (
+      {isFailing && output !== '' && check.end === undefined && (
         <CheckOutput output={output} reason={reason} label={`Output of ${name} (${id}, ${node})`}>
           <code>{reason || 'Output'}</code>
         </CheckOutput>

@@ -272,3 +272,15 @@ export function EmptyState({ title, children, command }: EmptyStateProps) {
     </div>
   );
 }
+
+/** `(until 14:30)` for maintenance that ends by itself. @param end RFC 3339 */
+export function Until({ end }: { end: string | undefined }) {
+  const { clock } = useScope();
+  if (end === undefined) return null;
+  return (
+    <>
+      {' '}
+      (until <time dateTime={end}>{timeOf(end, clock.nowMs())}</time>)
+    </>
+  );
+}

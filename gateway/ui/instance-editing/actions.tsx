@@ -8,6 +8,7 @@ import {
   setMaintenance,
 } from '../../../shared/apply/registry.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
+import { parseMaintenanceMs } from '../../../shared/model/timed-maintenance.ts';
 import { Dialog } from '../components/dialogs.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
 import { RemovalWarning } from '../consumers/views.tsx';
@@ -16,6 +17,8 @@ import { useScope } from '../scope.ts';
 import type { Writer } from './writer.tsx';
 
 const MAX_NAMED = 5;
+/** The positive durations in hours, minutes and seconds, up to about a year. */
+const DURATION = '(?=.*[1-9])(\\d{1,4}h)?(\\d{1,5}m)?(\\d{1,7}s)?';
 /** With more, the undo plan lists all instances that changed during the deregistration. */
 const MAX_IDS_IN_URL = 200;
 
@@ -37,8 +40,10 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
     write: (send: Send, instance: RegisteredInstance) => Promise<unknown>,
   ) =>
     writer.run(targets.map((each) => ({ name: idOf(each.Definition), write: (send) => write(send, each) })));
-  const maintain = async (enable: boolean, reason: string): Promise<void> => {
-    await run(enable ? active : inMaintenance, (send, each) => setMaintenance(send, each, enable, reason));
+  const maintain = async (enable: boolean, reason: string, forMs?: number): Promise<void> => {
+    await run(enable ? active : inMaintenance, (send, each) =>
+      setMaintenance(send, each, enable, reason, forMs),
+    );
     onDone(false);
   };
   const remove = (): void => {
@@ -80,13 +85,30 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
           title={`Start maintenance for ${pluralize(active.length, 'instance')}`}
           onClose={(choice, form) => {
             setAskingReason(false);
-            if (choice === 'start') void maintain(true, String(form.get('reason')));
+            const duration = String(form.get('for') ?? '');
+            if (choice === 'start')
+              void maintain(
+                true,
+                String(form.get('reason')),
+                duration === '' ? undefined : parseMaintenanceMs(duration),
+              );
           }}
         >
           <p>An instance in maintenance is omitted from DNS responses, and the API reports it as critical.</p>
           <div class="field">
             <label for="reason">Reason</label>
             <input id="reason" name="reason" required maxLength={500} autocomplete="off" />
+          </div>
+          <div class="field">
+            <label for="for">Duration (optional)</label>
+            <input
+              id="for"
+              name="for"
+              pattern={DURATION}
+              placeholder="30m, 2h"
+              title="A duration such as 90s, 30m or 1h30m"
+              autocomplete="off"
+            />
           </div>
           <div class="actions">
             <button class="primary" type="submit" value="start">

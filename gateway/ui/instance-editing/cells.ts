@@ -21,6 +21,11 @@ export function maintenanceOf({ Maintenance, NodeMaintenance = '' }: InstanceDef
   return Maintenance || NodeMaintenance;
 }
 
+/** The time at which that maintenance ends by itself. */
+export function endOfMaintenance(instance: InstanceDefinition): string | undefined {
+  return instance.Maintenance === '' ? instance.NodeMaintenanceEnd : instance.MaintenanceEnd;
+}
+
 export function addressOf({ Definition, Node }: InstanceDefinition): string {
   return hostPort(Definition.Address ?? Node, defaultPort(Definition));
 }

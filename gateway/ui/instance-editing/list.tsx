@@ -10,14 +10,22 @@ import { ProbedElsewhere } from '../catalog/probed-elsewhere.tsx';
 import { SyncBadge, useSyncProblems } from '../catalog/sync-problems.tsx';
 import type { Searchable } from '../components/filter.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
-import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../components/parts.tsx';
+import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags, Until } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 import { InstanceActions } from './actions.tsx';
 import { BulkForm, type BulkMode } from './bulk-form.tsx';
-import { addressOf, maintenanceOf, originOf, sortInstances, stateOf, useSorting } from './cells.ts';
+import {
+  addressOf,
+  endOfMaintenance,
+  maintenanceOf,
+  originOf,
+  sortInstances,
+  stateOf,
+  useSorting,
+} from './cells.ts';
 import { weightOf } from './edits.ts';
 import { ExportButtons } from './export-buttons.tsx';
 import { FirstService } from './first-service.tsx';
@@ -294,7 +302,12 @@ function State({ instance, by }: { instance: RegisteredInstance; by: string | un
         Port={Definition.Port}
         checks={[{ output: FailingOutput ?? '', state: 'critical' }]}
       />
-      {maintenance !== '' && <StatusBadge status="maintenance">{maintenance}</StatusBadge>}
+      {maintenance !== '' && (
+        <StatusBadge status="maintenance">
+          {maintenance}
+          <Until end={endOfMaintenance(instance)} />
+        </StatusBadge>
+      )}
     </span>
   );
 }

@@ -3,10 +3,10 @@
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { NODE_MAINTENANCE_ID, SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
-import { Note, Since } from '../components/parts.tsx';
+import { Note, Since, Until } from '../components/parts.tsx';
 import { type CheckName, useHealthChanges } from '../history/health-changes.ts';
 import type { Onset } from '../model.ts';
-import { maintenanceOf } from './cells.ts';
+import { endOfMaintenance, maintenanceOf } from './cells.ts';
 
 /** Returns a function that tells when an instance's maintenance began, and who started it. */
 export function useMaintenanceOnsets(
@@ -31,6 +31,7 @@ export function MaintenanceNote({ instance }: { instance: InstanceDefinition }) 
       title={instance.Maintenance === '' ? 'Its node is in maintenance' : 'In maintenance'}
     >
       {maintenanceOf(instance)}
+      <Until end={endOfMaintenance(instance)} />
       {onset !== undefined && ' · '}
       <Since onset={onset} />
     </Note>

@@ -9,7 +9,7 @@ import { useLeader } from '../cluster/leader.ts';
 import { useRoundTrips } from '../cluster/round-trips.ts';
 import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
-import { EmptyState, Loaded, PageHead, StatusIcon } from '../components/parts.tsx';
+import { EmptyState, Loaded, PageHead, StatusIcon, Until } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { pluralize } from '../format.ts';
 import { isLeaderNode, type NodeEntry, readNodes } from '../model.ts';
@@ -102,7 +102,12 @@ function assessed(nodes: readonly NodeEntry[], product: AgentProduct): NodeRow[]
 
 function Failing({ checks: [worst], failing }: NodeRow) {
   if (worst?.state === 'maintenance')
-    return <span class="tally maintenance">Maintenance: {worst.notes}</span>;
+    return (
+      <span class="tally maintenance">
+        Maintenance: {worst.notes}
+        <Until end={worst.end} />
+      </span>
+    );
   if (worst !== undefined && worst.state !== 'passing')
     return (
       <span class="mono" title={worst.output}>

@@ -6,7 +6,7 @@ import { parseJson } from '../api.ts';
 import { useServices } from '../catalog/services.ts';
 import { useConditions } from '../cluster/conditions.ts';
 import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
-import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../components/parts.tsx';
+import { Loaded, PageHead, Since, StatusBadge, StatusIcon, Until } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { IsAbsenceStated, missing, Unread } from '../components/unread.tsx';
 import {
@@ -294,18 +294,18 @@ function LatestChanges({ anchor }: { anchor: Anchor }) {
   );
 }
 
-/** One row per node, and per service, reason and author. */
+/** One row per node, and per service, reason, end and author. */
 function Maintenance({ checks, changes }: { checks: readonly Check[]; changes: HealthChanges | undefined }) {
   const { href } = useScope();
   const groups = Map.groupBy(checks, (check) =>
-    [check.service || `\n${check.node}`, check.notes, changes?.ofCheck(check).by].join('\n'),
+    [check.service || `\n${check.node}`, check.notes, check.end, changes?.ofCheck(check).by].join('\n'),
   );
   return (
     <section class="planned">
       <h2>Maintenance</h2>
       <Rows items={[...groups]} step={SHOWN_MAINTENANCE}>
         {([key, group]) => {
-          const { node = '', notes, service = '' } = group[0] ?? {};
+          const { end, node = '', notes, service = '' } = group[0] ?? {};
           const link =
             service === '' ? href('nodes', node) : `${href('services', service)}?status=maintenance`;
           return (
@@ -317,6 +317,7 @@ function Maintenance({ checks, changes }: { checks: readonly Check[]; changes: H
                     {service || node}
                   </a>{' '}
                   {service === '' ? 'node' : pluralize(group.length, 'instance')}: {notes}
+                  <Until end={end} />
                 </p>
                 <p class="quiet">
                   <Since onset={changes && sortedOnsets(group, changes)[0]} />

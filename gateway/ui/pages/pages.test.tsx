@@ -384,6 +384,21 @@ test('overview: maintenance keeps its author after a move, and hides no failure 
   expect(page.text()).toMatch(/db 1 instance: new disks started by Night shift, since [\d:]+ \( 7 min \)/);
 });
 
+test('overview: maintenance that ends by itself shows its end', async () => {
+  const page = await showPage(<Overview />);
+  await page.respond('/v1/internal/ui/services', []);
+  await page.respond('/v1/health/state/critical', [
+    {
+      Node: 'n3',
+      CheckID: '_node_maintenance',
+      Notes: 'kernel',
+      Output: 'Maintenance ends at 2031-01-01T10:00:00Z',
+    },
+  ]);
+  await page.respond('/v1/health/state/warning', []);
+  expect(page.text()).toMatch(/n3 node: kernel \(until .*\d\d:\d\d ?\)/);
+});
+
 test('overview: a move keeps the onset of a failure', async () => {
   const page = await showPage(<Overview />);
   await page.respond('/v1/internal/ui/services', [

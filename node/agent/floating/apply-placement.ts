@@ -104,7 +104,8 @@ function applyCheck(
     ...check,
     Node: nodeName,
     Status: before?.check.Status ?? check.Status,
-    Output: before?.check.Output ?? check.Output,
+    // The servers set the end of maintenance.
+    Output: definition === null ? check.Output : (before?.check.Output ?? check.Output),
     ...(problem !== undefined && { Status: 'critical', Output: problem }),
     ServiceID: service.ID,
     ServiceName: service.Service,

@@ -4,6 +4,7 @@ import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, SERVICE_MODIFIED, serviceModified, toConsulError } from '../../../shared/errors.ts';
 import { BURST_DEBOUNCE_MS } from '../../../shared/floating/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
+import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import {
   AGENT_NOT_ALIVE,
   type FloatingCheck,
@@ -203,7 +204,7 @@ export class PlacementReconciler {
   /** Changes the checks of a service placed on this agent. Rejects with a ConsulError. */
   async changeChecks(
     id: string,
-    change: Partial<Pick<FloatingCheckChange, 'set' | 'remove'>>,
+    change: Partial<Pick<FloatingCheckChange, 'set' | 'remove' | 'maintenanceMs'>>,
     caller: Credentials,
   ): Promise<void> {
     const wanted = { id, node: this.#options.node().nodeName, set: [], remove: [], ...change };
@@ -223,21 +224,27 @@ export class PlacementReconciler {
     return generation !== 0;
   }
 
-  /** Sets the maintenance mode of a service placed on another agent. @returns whether there is one */
+  /**
+   * Sets the maintenance mode of a service placed on another agent.
+   *
+   * @returns its checks afterwards, or undefined if there is no such service
+   */
   async setMaintenanceElsewhere(
     id: string,
     enable: boolean,
     reason: string,
     caller: Credentials,
-  ): Promise<boolean> {
+    forMs?: number,
+  ): Promise<readonly HealthCheck[] | undefined> {
     const { backend } = this.#options;
     const node = await this.#assignedAgentOf(id, caller.token);
-    if (node === null) return false;
+    if (node === null) return undefined;
     // The servers fill in the service's name and tags.
     const check = maintenanceCheck(node, { ID: id, Service: '', Tags: [] }, reason);
     const set = enable ? [{ check, definition: null }] : [];
-    await backend.write(floatingChecks, { id, node, set, remove: [check.CheckID] }, this.#callFor(caller));
-    return true;
+    const change = { id, node, set, remove: [check.CheckID], ...(forMs && { maintenanceMs: forMs }) };
+    const { parts } = await backend.write(floatingChecks, change, this.#callFor(caller));
+    return parts.flatMap(({ checks }) => checks.map((each) => each.check));
   }
 
   async #assignedAgentOf(id: string, token: string): Promise<string | null> {

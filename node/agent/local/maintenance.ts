@@ -1,6 +1,8 @@
 /** The checks that represent service and node maintenance mode. */
 
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES, type Service } from '../../../shared/model/catalog.ts';
+import { maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
+import type { CheckRecord } from './local-state.ts';
 
 export const NODE_MAINTENANCE_ID = '_node_maintenance';
 
@@ -30,4 +32,9 @@ export function maintenanceCheck(
     ServiceTags: service?.Tags ?? [],
     Type: 'maintenance',
   };
+}
+
+/** The time at which a maintenance check ends. A check with a definition gets its output from outside, whatever its ID. */
+export function endOf(record: CheckRecord | undefined): string | undefined {
+  return record?.definition === undefined ? maintenanceEndOf(record?.check) : undefined;
 }

@@ -21,6 +21,7 @@ import {
   prepareFileDefinitions,
 } from './file-definitions.ts';
 import { type CheckRecord, type LocalPlacement, LocalState, type ServiceRecord } from './local-state.ts';
+import { endOf } from './maintenance.ts';
 import type { TtlState } from './persisted-form.ts';
 import { createPersistence, NO_PERSISTENCE, type Persisted, type Persistence } from './persistence.ts';
 import { type PrepareContext, type PreparedService, requirePermitted } from './prepare.ts';
@@ -300,7 +301,7 @@ export class Registry {
       ServiceTags: service?.Tags ?? [],
       // Critical until proven otherwise: a restart must not put a service into rotation that went down meanwhile.
       Status: left?.status ?? (isPlaceholder(record) ? record.check.Status : 'critical'),
-      Output: isPlaceholder(record) ? record.check.Output : (left?.output ?? ''),
+      Output: isPlaceholder(record) || endOf(record) ? record.check.Output : (left?.output ?? ''),
     };
     this.setCheck({ ...record, check });
     log.debug('restored health check from file', { check: id });

@@ -21,7 +21,8 @@ export function isSameCheck(a: HealthCheck, b: HealthCheck, comparison: CheckCom
   if (a === b) return true;
   return (
     CHECK_FIELDS.every((name) => isSameValue(a[name], b[name])) &&
-    (!comparison.compareOutput || a.Output === b.Output) &&
+    // A maintenance check's output is its end.
+    (!(comparison.compareOutput || a.Type === 'maintenance') || a.Output === b.Output) &&
     (!comparison.compareTags || isSameValue(a.ServiceTags, b.ServiceTags))
   );
 }

@@ -1,5 +1,7 @@
 /** Assembles the parts that manage the agent's services and checks, and starts and stops them. */
 
+import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { maintenanceEndOf, STAYS_WITHOUT_END } from '../../../shared/model/timed-maintenance.ts';
 import { startCoordinateSender } from '../anti-entropy/coordinates.ts';
 import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
@@ -7,10 +9,12 @@ import { FloatingHealth } from '../floating/floating-health.ts';
 import { gatewayReports } from '../floating/gateway-reports.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
 import { unknownId } from '../local/local-state.ts';
+import { NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
 import { ownDefinition } from '../local/own-definition.ts';
 import { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 import { createHeartbeats } from './heartbeats.ts';
+import { startMaintenanceExpiry } from './maintenance-expiry.ts';
 import { MaintenanceMode } from './maintenance-mode.ts';
 import { nodeEntry } from './node-entry.ts';
 import { createRegistrar } from './registrar.ts';
@@ -24,6 +28,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
   const { env, log, nodeName } = options;
   const reportGateway = gatewayReports(options.backend, options);
   let node = nodeEntry(options, options.nodeMeta);
+  let stopExpiry: (() => void) | undefined;
   let stopCoordinates: (() => void) | undefined;
 
   const health: FloatingHealth = new FloatingHealth({
@@ -39,7 +44,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
   const maintenance = new MaintenanceMode({
     ...options,
     state,
-    addCheck: (caller, check) => addMaintenance(caller, check),
+    addCheck: (caller, check, forMs) => addMaintenance(caller, check, forMs),
     removeCheck: (caller, checkId) => registrar.deregisterCheck(caller, checkId),
     drain: () => health.drain(),
   });
@@ -76,7 +81,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     agentToken: options.agentToken ?? (() => ''),
     defaultToken: options.defaultToken ?? (() => ''),
   });
-  const { addMaintenance, reapService, ...registrar } = createRegistrar({
+  const { addMaintenance, reapService, removeCheck, ...registrar } = createRegistrar({
     ...options,
     registry,
     sync,
@@ -97,11 +102,13 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       reconciler.start();
       health.start();
       reaper.start();
+      stopExpiry = startMaintenanceExpiry({ env, log, state, remove: removeCheck });
       stopCoordinates = startCoordinates(options);
     },
     handOver: () => health.handOver(),
     async stop() {
       reaper.stop();
+      stopExpiry?.();
       health.stop();
       stopCoordinates?.();
       reconciler.stop();
@@ -126,12 +133,24 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       };
     },
 
-    setNodeMaintenance: (caller, enable, reason) => maintenance.setNode(caller, enable, reason),
-    async setServiceMaintenance(caller, serviceId, enable, reason, isFloating = false) {
+    async setNodeMaintenance(caller, enable, reason, forMs) {
+      await maintenance.setNode(caller, enable, reason, forMs);
+      return maintenanceWarnings(state.checks().get(NODE_MAINTENANCE_ID), forMs);
+    },
+    async setServiceMaintenance(caller, serviceId, enable, reason, isFloating = false, forMs = undefined) {
+      const checkId = serviceMaintenanceId(serviceId);
       const service = state.services().get(serviceId);
-      if (service !== undefined) return maintenance.setService(caller, service, enable, reason);
-      if (!isFloating || !(await reconciler.setMaintenanceElsewhere(serviceId, enable, reason, caller)))
-        throw unknownId('service', serviceId);
+      if (service !== undefined) {
+        await maintenance.setService(caller, service, enable, reason, forMs);
+        return maintenanceWarnings(state.checks().get(checkId), forMs);
+      }
+      const checks =
+        isFloating && (await reconciler.setMaintenanceElsewhere(serviceId, enable, reason, caller, forMs));
+      if (!checks) throw unknownId('service', serviceId);
+      return maintenanceWarnings(
+        checks.find(({ CheckID }) => CheckID === checkId),
+        forMs,
+      );
     },
 
     reloadDefinitions: async (definitions) => registry.replaceFileDefinitions(definitions, undefined),
@@ -161,6 +180,10 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       health.reconnect();
     },
   };
+}
+
+function maintenanceWarnings(check: HealthCheck | undefined, forMs: number | undefined): string[] {
+  return forMs !== undefined && check && maintenanceEndOf(check) === undefined ? [STAYS_WITHOUT_END] : [];
 }
 
 /** @returns a function that stops the updates, or undefined if coordinates are disabled */

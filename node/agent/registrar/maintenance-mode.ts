@@ -1,15 +1,17 @@
 /** Enters and leaves maintenance mode, and drains the node's floating services. */
 
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
+import { endOutput } from '../../../shared/model/timed-maintenance.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { LocalState } from '../local/local-state.ts';
-import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
+import { endOf, maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 
 export interface MaintenanceOptions
-  extends Pick<LocalAgentOptions, 'nodeName' | 'log' | 'hostFloatingServices' | 'onDraining'> {
+  extends Pick<LocalAgentOptions, 'env' | 'nodeName' | 'log' | 'hostFloatingServices' | 'onDraining'> {
   readonly state: LocalState;
-  readonly addCheck: (caller: AgentCaller, check: HealthCheck) => Promise<void>;
+  /** @param forMs a floating service's end is set by the servers */
+  readonly addCheck: (caller: AgentCaller, check: HealthCheck, forMs?: number) => Promise<void>;
   readonly removeCheck: (caller: AgentCaller, checkId: string) => Promise<void>;
   /** Resolves when the floating services have moved away. */
   readonly drain: () => Promise<void>;
@@ -28,10 +30,11 @@ export class MaintenanceMode {
     options.state.onChange(({ id }) => id === NODE_MAINTENANCE_ID && this.#announceDraining());
   }
 
-  async setNode(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
-    const { log, nodeName, addCheck, removeCheck, drain } = this.#options;
+  async setNode(caller: AgentCaller, enable: boolean, reason: string, forMs?: number): Promise<void> {
+    const { log, removeCheck, drain } = this.#options;
     if (this.#isMisused(NODE_MAINTENANCE_ID, '')) await removeCheck(caller, NODE_MAINTENANCE_ID);
-    if (this.#hasCheck(NODE_MAINTENANCE_ID) === enable) return;
+    if (this.#hasCheck(NODE_MAINTENANCE_ID) === enable)
+      return enable ? this.#enable(caller, undefined, reason, forMs) : undefined;
     log.info(enable ? 'Node entered maintenance mode' : 'Node left maintenance mode');
     if (!enable) return removeCheck(caller, NODE_MAINTENANCE_ID);
     // The maintenance check would take the floating services out of discovery along with the node's own.
@@ -39,7 +42,7 @@ export class MaintenanceMode {
     this.#announceDraining();
     try {
       await drain();
-      await addCheck(caller, maintenanceCheck(nodeName, undefined, reason));
+      await this.#enable(caller, undefined, reason, forMs);
     } finally {
       this.#drains--;
       this.#announceDraining();
@@ -51,15 +54,35 @@ export class MaintenanceMode {
     return checkId === NODE_MAINTENANCE_ID && this.#drains === 0 ? this.#options.drain() : undefined;
   }
 
-  async setService(caller: AgentCaller, service: Service, enable: boolean, reason: string): Promise<void> {
-    const { log, nodeName, addCheck, removeCheck } = this.#options;
+  async setService(
+    caller: AgentCaller,
+    service: Service,
+    enable: boolean,
+    reason: string,
+    forMs?: number,
+  ): Promise<void> {
+    const { log, removeCheck } = this.#options;
     const checkId = serviceMaintenanceId(service.ID);
     if (this.#isMisused(checkId, service.ID)) await removeCheck(caller, checkId);
-    if (this.#hasCheck(checkId) === enable) return;
     const message = enable ? 'Service entered maintenance mode' : 'Service left maintenance mode';
-    log.info(message, { service: service.ID });
-    if (enable) await addCheck(caller, maintenanceCheck(nodeName, service, reason));
-    else await removeCheck(caller, checkId);
+    if (this.#hasCheck(checkId) !== enable) log.info(message, { service: service.ID });
+    if (enable) await this.#enable(caller, service, reason, forMs);
+    else if (this.#hasCheck(checkId)) await removeCheck(caller, checkId);
+  }
+
+  /** Starts maintenance, or replaces its end. Maintenance without an end stays as it is. */
+  async #enable(
+    caller: AgentCaller,
+    service: Service | undefined,
+    reason: string,
+    forMs: number | undefined,
+  ): Promise<void> {
+    const { addCheck, env, nodeName, state } = this.#options;
+    const before = state.check(service ? serviceMaintenanceId(service.ID) : NODE_MAINTENANCE_ID);
+    if (before !== undefined && endOf(before) === undefined) return;
+    const check = maintenanceCheck(nodeName, service, reason || (before?.check.Notes ?? ''));
+    const Output = forMs === undefined ? '' : endOutput(env.clock.nowMs() + forMs);
+    await addCheck(caller, { ...check, Output }, forMs);
   }
 
   setHostFloatingServices(hosts: boolean): void {

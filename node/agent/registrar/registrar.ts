@@ -51,7 +51,10 @@ export interface Registrar
     | 'registerCheck'
     | 'deregisterCheck'
   > {
-  addMaintenance(caller: AgentCaller, check: HealthCheck): Promise<void>;
+  /** @param forMs the duration of maintenance with an end */
+  addMaintenance(caller: AgentCaller, check: HealthCheck, forMs?: number): Promise<void>;
+  /** Removes a check on the agent's own behalf. */
+  removeCheck(checkId: string): Promise<void>;
   /** Removes a service that has been critical for too long. */
   reapService(serviceId: string): Promise<void>;
 }
@@ -80,6 +83,7 @@ export function createRegistrar({
     registerCheck,
     deregisterCheck,
     addMaintenance,
+    removeCheck: (checkId) => deregisterCheck({ token: '' }, checkId),
     reapService,
   };
 
@@ -298,7 +302,7 @@ export function createRegistrar({
     await pushed;
   }
 
-  async function deregisterCheck(caller: AgentCaller, checkId: string): Promise<void> {
+  async function deregisterCheck(caller: Pick<AgentCaller, 'token'>, checkId: string): Promise<void> {
     if (registry.state.check(checkId) === undefined) throw unknownId('check', checkId);
     const service = registry.state.serviceOfCheck(checkId);
     if (service?.floating !== undefined)
@@ -309,19 +313,26 @@ export function createRegistrar({
     await pushed;
   }
 
-  async function addMaintenance(caller: AgentCaller, check: HealthCheck): Promise<void> {
+  async function addMaintenance(caller: AgentCaller, check: HealthCheck, forMs?: number): Promise<void> {
     const { CheckID: id } = check;
-    if (isFloating(check.ServiceID))
-      return reconciler.changeChecks(check.ServiceID, { set: [{ check, definition: null }] }, caller);
-    registry.setCheck({
+    if (isFloating(check.ServiceID)) {
+      const change = { set: [{ check, definition: null }], ...(forMs && { maintenanceMs: forMs }) };
+      return reconciler.changeChecks(check.ServiceID, change, caller);
+    }
+    const before = registry.state.check(id);
+    const record = {
       check,
       definition: undefined,
       token: caller.token,
       source: 'api',
       criticalSinceMs: undefined,
-    });
+    } as const;
+    registry.setCheck(record);
     const pushed = sync.pushed([], [id]);
-    await saved(registry.saveChecks([id]), () => registry.forgetCheck(id));
+    await saved(registry.saveChecks([id]), () => {
+      if (before === undefined) registry.forgetCheck(id);
+      else if (registry.state.check(id) === record) registry.setCheck(before);
+    });
     await pushed;
   }
 

@@ -2,6 +2,12 @@
 
 import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import {
+  explainTimedRefusal,
+  maintenanceEndOf,
+  maintenanceQuery,
+  parseMaintenanceMs,
+} from '../../../shared/model/timed-maintenance.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import { agentWriter, isGateway, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand, ownNode } from '../client-command.ts';
@@ -15,13 +21,16 @@ export const command = clientCommand({
   flags: {
     disable: bool('Disables maintenance mode.'),
     enable: bool('Enables maintenance mode.'),
+    for: text('With -enable, ends maintenance after this `duration`, such as 2h.'),
     ...NODE_FLAG,
     reason: text('Text that describes the maintenance.'),
     service: text('ID of the service to control instead of the node.'),
   },
-  async run({ client, flags: { disable, enable, node, reason, service }, io }) {
+  async run({ client, flags: { disable, enable, for: duration, node, reason, service }, io, isGiven }) {
     if (enable && disable) throw new Error('Only one of -enable or -disable may be provided');
     if (reason !== '' && !enable) throw new Error('Reason may only be provided with -enable');
+    if (isGiven('for') && !enable) throw new Error('-for may only be provided with -enable');
+    const forMs = isGiven('for') ? parseMaintenanceMs(duration) : undefined;
     if (service !== '' && !enable && !disable) throw new Error('Service requires either -enable or -disable');
     if (node !== '' && !enable && !disable) throw new Error('Node requires either -enable or -disable');
     await ownNode(client);
@@ -37,7 +46,7 @@ export const command = clientCommand({
           ];
     await withErrorPrefix(
       `Error ${enable ? 'enabling' : 'disabling'} ${subject.toLowerCase()} maintenance`,
-      write(path, { enable: String(enable), reason }),
+      write(path, { ...maintenanceQuery(enable, forMs), reason }).catch(explainTimedRefusal),
     );
     return `${subject} maintenance is now ${enable ? 'enabled' : 'disabled'}${suffix}\n`;
   },
@@ -56,8 +65,11 @@ async function listMaintenance(client: ApiClient): Promise<string> {
 }
 
 /** Formats a maintenance check, identified by its reserved ID. Returns '' for other checks. */
-function maintenanceText({ CheckID, Node, Notes }: HealthCheck): string {
-  if (CheckID === '_node_maintenance') return `Node:\n  Name:   ${Node}\n  Reason: ${Notes}\n\n`;
+function maintenanceText(check: HealthCheck): string {
+  const { CheckID, Node, Notes } = check;
+  const end = maintenanceEndOf(check);
+  const details = `  Reason: ${Notes}\n${end === undefined ? '' : `  Ends:   ${end}\n`}\n`;
+  if (CheckID === '_node_maintenance') return `Node:\n  Name:   ${Node}\n${details}`;
   const [, service] = /^_service_maintenance:(.*)$/s.exec(CheckID) ?? [];
-  return service === undefined ? '' : `Service:\n  ID:     ${service}\n  Reason: ${Notes}\n\n`;
+  return service === undefined ? '' : `Service:\n  ID:     ${service}\n${details}`;
 }

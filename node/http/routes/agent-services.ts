@@ -27,9 +27,10 @@ import {
   decodeBody,
   decodeBytes,
   done,
+  emptyReply,
   gatewayOf,
   isFloatingRequest,
-  maintenanceFlag,
+  maintenanceRequest,
   mergeable,
   unreachableAgentOf,
   withoutNamespaces,
@@ -247,16 +248,11 @@ async function idsNamed(request: HttpRequest, service: string): Promise<string[]
 
 async function maintenance(request: HttpRequest): Promise<Reply> {
   if (request.rest === '') throw badRequest('Missing service ID');
-  const enable = maintenanceFlag(request);
+  const { enable, forMs, reason } = maintenanceRequest(request);
   const caller = await permitWrite(request, 'agentServiceMaintenance', () => namesOf(request, request.rest));
-  return done(
-    agentOf(request).setServiceMaintenance(
-      caller,
-      request.rest,
-      enable,
-      request.query.text('reason'),
-      isFloatingRequest(request),
-    ),
+  const isFloating = isFloatingRequest(request);
+  return emptyReply(
+    await agentOf(request).setServiceMaintenance(caller, request.rest, enable, reason, isFloating, forMs),
   );
 }
 

@@ -16,7 +16,7 @@ import { holdService } from './agent-hold.ts';
 import { agentServiceHandlers } from './agent-services.ts';
 import { setAgentToken } from './agent-token.ts';
 import { metricsStream, monitor } from './monitor.ts';
-import { agentOf, done, maintenanceFlag } from './parts.ts';
+import { agentOf, done, emptyReply, maintenanceRequest } from './parts.ts';
 
 export const agentHandlers: Handlers<keyof typeof AGENT_OPERATIONS> = {
   agentSelf: (request) => jsonReply(selfJson(agentOf(request).self()), request.isPretty),
@@ -95,7 +95,7 @@ const PROMETHEUS_OFF = 'Prometheus is not enabled since its retention time is no
 const PROMETHEUS_HEADERS = ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8'];
 
 async function nodeMaintenance(request: HttpRequest): Promise<Reply> {
-  const enable = maintenanceFlag(request);
+  const { enable, forMs, reason } = maintenanceRequest(request);
   const caller = await agentCaller(request);
-  return done(agentOf(request).setNodeMaintenance(caller, enable, request.query.text('reason')));
+  return emptyReply(await agentOf(request).setNodeMaintenance(caller, enable, reason, forMs));
 }

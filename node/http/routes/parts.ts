@@ -10,6 +10,7 @@ import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-hea
 import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/http/request-id.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
+import { NEEDS_ENABLE, parseMaintenanceMs, TEMPORARILY } from '../../../shared/model/timed-maintenance.ts';
 import { asUint64, GoJsonError } from '../../lib/go-json.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
@@ -69,6 +70,10 @@ export function agentOf(request: HttpRequest): AgentApi {
 
 export async function done(work: Promise<void>, warnings: readonly string[] = []): Promise<Reply> {
   await work;
+  return emptyReply(warnings);
+}
+
+export function emptyReply(warnings: readonly string[]): Reply {
   return warnings.length === 0 ? EMPTY_OK : { ...EMPTY_OK, headers: warningHeaders(warnings) };
 }
 
@@ -127,13 +132,19 @@ export function sourceAddress(request: HttpRequest): string {
   return isIP(forwarded) === 0 ? request.remoteAddress : plainAddress(forwarded);
 }
 
-/** `?enable`. @throws ConsulError 400 */
-export function maintenanceFlag(request: HttpRequest): boolean {
-  const text = request.query.get('enable');
+/** `?enable`, `?reason` and `?for`. @throws ConsulError 400 */
+export function maintenanceRequest({ query }: HttpRequest): {
+  readonly enable: boolean;
+  readonly reason: string;
+  readonly forMs: number | undefined;
+} {
+  const [text, duration] = [query.get('enable'), query.get('for')];
   if (text === undefined) throw badRequest('Missing value for enable');
-  const enable = parseBool(text);
+  const enable = (text === TEMPORARILY && duration !== undefined) || parseBool(text);
   if (enable === undefined) throw badRequest(`Invalid value for enable: ${JSON.stringify(text)}`);
-  return enable;
+  if (!enable && duration !== undefined) throw badRequest(NEEDS_ENABLE);
+  const forMs = duration === undefined ? undefined : parseMaintenanceMs(duration);
+  return { enable, reason: query.text('reason'), forMs };
 }
 
 /** Sends a write to the servers with the request's datacenter, token and ID. */

@@ -324,8 +324,9 @@ export class FakeAgent implements AgentApi {
     return this.prometheus;
   }
 
-  async setNodeMaintenance(_caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
+  async setNodeMaintenance(_caller: AgentCaller, enable: boolean, reason: string): Promise<string[]> {
     this.journal.push(`node maintenance ${enable} ${reason}`);
+    return [];
   }
 
   async setServiceMaintenance(
@@ -333,9 +334,10 @@ export class FakeAgent implements AgentApi {
     serviceId: string,
     enable: boolean,
     reason: string,
-  ): Promise<void> {
+  ): Promise<string[]> {
     if (!this.serviceTable.has(serviceId)) throw notFound(`Unknown service ID ${JSON.stringify(serviceId)}`);
     this.journal.push(`service maintenance ${serviceId} ${enable} ${reason}`);
+    return [];
   }
 
   monitor: AgentApi['monitor'] = (level, receive) => {

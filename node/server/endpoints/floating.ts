@@ -16,6 +16,7 @@ import {
   upgradeAgentText,
 } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
+import { TIMED_MAINTENANCE_LEVEL, TIMED_UNSUPPORTED } from '../../../shared/model/timed-maintenance.ts';
 import {
   catalogDefinitions,
   catalogHolders,
@@ -144,9 +145,15 @@ export const floatingHandlers = [
   {
     ownershipKeys: ({ id, set }: FloatingCheckChange) => keysOf(id, set),
     redact: withoutOtherTokens,
-    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }) =>
-      checksChanged({ wanted, nowMs: env.clock.nowMs() }),
-    ),
+    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env, levelOf }) => {
+      // An earlier release's agent would keep the end when a later request removes it.
+      if (
+        wanted.maintenanceMs &&
+        (levelOf?.(wanted.node) ?? TIMED_MAINTENANCE_LEVEL) < TIMED_MAINTENANCE_LEVEL
+      )
+        throw badRequest(TIMED_UNSUPPORTED);
+      return checksChanged({ wanted, nowMs: env.clock.nowMs() });
+    }),
   },
   {
     ownershipKeys: ({ id }: ServiceUpdate) => keysOf(id, []),

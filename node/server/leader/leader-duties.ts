@@ -28,6 +28,7 @@ import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
 import { DeadServers } from './dead-servers.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
+import { endMaintenanceOnTime } from './floating/maintenance-ends.ts';
 import { commitIdentity } from './identity.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { BARRIER_TIME, startTiming } from './leader-metrics.ts';
@@ -86,6 +87,7 @@ export class LeaderDuties {
   readonly #snapshots: ScheduledSnapshots;
   #replication: AclReplication | undefined;
   #identityTimer: Timer | undefined;
+  #maintenanceTimer: Timer | undefined;
   #isStopped = false;
 
   /** @param settle finishes an earlier leader's work, such as missing settings or an interrupted restore */
@@ -134,6 +136,7 @@ export class LeaderDuties {
     if (this.#isStopped) return;
     void recordLeadership(this.#options, () => this.#isStopped);
     this.floating.start();
+    this.#maintenanceTimer = endMaintenanceOnTime(this.#options);
     this.reports.roster.start();
     this.#leadership.markReady();
     this.#members.start();
@@ -155,6 +158,7 @@ export class LeaderDuties {
     this.#isStopped = true;
     this.#members.stop();
     this.#identityTimer?.cancel();
+    this.#maintenanceTimer?.cancel();
     this.#replication?.stop();
     this.#sessions.stop();
     this.#tombstones.stop();

@@ -30,8 +30,8 @@ export function boundArguments(name: string, args: unknown): unknown {
     return [given, replaceChecks, cas];
   }
   if (name !== floatingChecks.name) return args;
-  const { id, remove, set } = args as FloatingCheckChange;
-  return [id, remove, set.map(definitionOf)];
+  const { id, maintenanceMs, remove, set } = args as FloatingCheckChange;
+  return [id, remove, set.map(definitionOf), ...(maintenanceMs ? [maintenanceMs] : [])];
 }
 
 function definitionOf({ check, definition }: FloatingCheck): unknown {

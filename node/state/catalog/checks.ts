@@ -7,6 +7,7 @@ import { withLeadingReason } from '../../../shared/health/output-summary.ts';
 import { isNewReason } from '../../../shared/health/reason-key.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { explainsFailures, isMaintenanceCheck, isRunByAgent } from '../../../shared/model/instance-state.ts';
+import { maintenanceEndOf, TIMED_MAINTENANCE_LEVEL } from '../../../shared/model/timed-maintenance.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { MISSING_NODE, MISSING_SERVICE, Refusal } from '../change.ts';
@@ -139,9 +140,14 @@ export function recordStatusChange(
   // With `discard_check_output` a failure looks pending too, so no check returns to that status.
   const From = after?.Output !== '' && isPending(change.tables, before) ? PENDING : before?.Status;
   const To = before === undefined && isPending(change.tables, after) ? PENDING : after?.Status;
-  if (From === To && !failsDifferently(change.tables, before, check)) return;
+  const endOf = (each: HealthCheck | undefined) =>
+    clusterLevel(change.tables) >= TIMED_MAINTENANCE_LEVEL ? maintenanceEndOf(each) : undefined;
+  const end = endOf(after);
+  if (From === To && end === endOf(before) && !failsDifferently(change.tables, before, check)) return;
   const hasReason = isMaintenanceCheck(check) && clusterLevel(change.tables) >= 4;
-  const detail = (hasReason ? after?.Notes : after?.Output) ?? '';
+  const hasExpired = after === undefined && Date.parse(endOf(before) ?? '') <= change.nowMs;
+  const reason = (hasReason ? after?.Notes : after?.Output) ?? '';
+  const detail = hasExpired ? `Reached its end, ${endOf(before)}` : end ? `Until ${end}: ${reason}` : reason;
   const isCondensed = !hasReason && To !== 'passing' && clusterLevel(change.tables) >= 6;
   record(change, 'health', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Node: check.Node,

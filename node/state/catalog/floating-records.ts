@@ -20,9 +20,11 @@ import type {
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import { GOSSIP_CHECK_ID, LEFT_BEHIND, PLACEHOLDER_CHECK } from '../../../shared/model/instance-state.ts';
 import { FINISHED } from '../../../shared/model/migration.ts';
+import { TIMED_MAINTENANCE_LEVEL } from '../../../shared/model/timed-maintenance.ts';
 import { runToCompletion } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { Refusal } from '../change.ts';
+import { clusterLevel } from '../cluster-level.ts';
 import { byteText, compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
 import { internDeep, isSameData } from '../collections/interning.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
@@ -328,7 +330,11 @@ export function currentParts(tables: Tables, { node, parts }: FloatingRecord): F
     ...part,
     service: withCurrentTags(tables, nodeKey, part.service),
     checks: part.checks.map(({ check, definition }) => ({
-      check: withCurrentStatus(tables, nodeKey, check),
+      // The placement has the end of maintenance. An earlier release's agent may report a former one.
+      check:
+        definition === null && clusterLevel(tables) >= TIMED_MAINTENANCE_LEVEL
+          ? check
+          : withCurrentStatus(tables, nodeKey, check),
       definition,
     })),
   }));

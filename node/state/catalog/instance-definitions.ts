@@ -8,6 +8,7 @@ import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { instanceHealth } from '../../../shared/model/instance-state.ts';
+import { maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import { mapInChunks, type Steps } from '../../lib/steps.ts';
 import { nameKey } from '../collections/byte-text.ts';
 import { type Replacement, recentReplacements } from '../history/replacements.ts';
@@ -92,13 +93,15 @@ function timingOf({ Interval, Timeout }: HealthCheck): CheckDefinition {
 
 function stateOf(
   Checks: readonly HealthCheck[],
-): Pick<InstanceDefinition, 'State' | 'FailingOutput' | 'NodeMaintenance'> {
+): Pick<InstanceDefinition, 'State' | 'FailingOutput' | 'NodeMaintenance' | 'NodeMaintenanceEnd'> {
   const { failing, maintenance, state } = instanceHealth({ Checks }, 'proconsul');
   const [worst] = failing;
   const ofNode = maintenance.find(({ ServiceID }) => ServiceID === '');
+  const NodeMaintenanceEnd = maintenanceEndOf(ofNode);
   return {
     State: state,
     ...(worst && { FailingOutput: outputSummary(worst.Output) || worst.Name }),
     ...(ofNode && { NodeMaintenance: ofNode.Notes }),
+    ...(NodeMaintenanceEnd && { NodeMaintenanceEnd }),
   };
 }

@@ -17,7 +17,9 @@ import {
   NOT_PLACED,
   type PlacedService,
 } from '../../../shared/model/floating.ts';
+import { SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
+import { endOutput, maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import { ensureService, quoted, registerNode, removeEntry } from '../catalog/catalog-writes.ts';
 import { deleteCheck, ensureCheck, recordStatusChange, SERF_HEALTH } from '../catalog/checks.ts';
@@ -122,10 +124,12 @@ function isOrphanOffer({ cas, replaceChecks }: FloatingRegistration): boolean {
  *
  * @throws Refusal if the service is not on that node
  */
-export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange): PlacedService {
+export function changeFloatingChecks(change: Change, requested: FloatingCheckChange): PlacedService {
   const { tables, index } = change;
-  const before = placedHere(tables, nameKey(wanted.node), wanted.id);
-  if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(wanted.id)} on ${wanted.node}`);
+  const before = placedHere(tables, nameKey(requested.node), requested.id);
+  if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(requested.id)} on ${requested.node}`);
+  const wanted = withMaintenanceEnd(change, before, requested);
+  if (wanted === undefined) return placedService(tables, before);
   if (wanted.needsUniqueChecks) requireUniqueChecks(tables, wanted.id, wanted.set);
   const isMerging = clusterLevel(tables) >= 6;
   const existing = ({ CheckID }: HealthCheck) =>
@@ -146,6 +150,28 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   place(change, record, before);
   for (const check of replaced) takeCheck(change, record, check);
   return placedService(tables, record);
+}
+
+/**
+ * Sets the end of timed maintenance by the log's clock, so that a retry with the same key keeps it.
+ *
+ * @returns undefined if the maintenance stays as it is: it has no end, or another than the one that has come
+ */
+function withMaintenanceEnd(
+  { nowMs }: Change,
+  record: FloatingRecord,
+  wanted: FloatingCheckChange,
+): FloatingCheckChange | undefined {
+  const { expiredOutput, id, maintenanceMs } = wanted;
+  if (!expiredOutput && !maintenanceMs) return wanted;
+  const current = record.parts
+    .flatMap(({ checks }) => checks)
+    .find(({ check }) => check.CheckID === SERVICE_MAINTENANCE_PREFIX + id);
+  const hasEnd = current?.definition === null && maintenanceEndOf(current.check) !== undefined;
+  if (!maintenanceMs) return hasEnd && current.check.Output === expiredOutput ? wanted : undefined;
+  if (current !== undefined && !hasEnd) return undefined;
+  const Output = endOutput(nowMs + maintenanceMs);
+  return { ...wanted, set: wanted.set.map((each) => ({ ...each, check: { ...each.check, Output } })) };
 }
 
 /** Changes one service of a placement, which keeps its node, checks and tokens. @returns the new generation, or 0 for an unknown ID */

@@ -7,8 +7,10 @@ import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts'
 import type { FloatingPart } from '../../../shared/model/floating.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
+import { maintenanceEndOf, TIMED_MAINTENANCE_LEVEL } from '../../../shared/model/timed-maintenance.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
+import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysFrom, keysUnder, nameKey } from '../collections/byte-text.ts';
 import { isSameData } from '../collections/interning.ts';
 import type { FloatingRecord, InstanceRecord, KvRecord } from '../records.ts';
@@ -56,8 +58,15 @@ export function floatingValue(tables: Tables, { node, generation, parts }: Float
     const entry = key && tables.instances.get(key);
     return entry ? { ...part, service: { ...service, Tags: entry.service.Tags } } : part;
   };
-  const maintenance = parts[0]?.checks.find(({ check }) => isMaintenanceCheck(check))?.check.Notes ?? '';
-  return { node, generation, parts: parts.map(withCatalogTags).map(definedPart), maintenance };
+  const maintenance = parts[0]?.checks.find(({ check }) => isMaintenanceCheck(check))?.check;
+  const maintenanceEnd = clusterLevel(tables) >= TIMED_MAINTENANCE_LEVEL && maintenanceEndOf(maintenance);
+  return {
+    node,
+    generation,
+    parts: parts.map(withCatalogTags).map(definedPart),
+    maintenance: maintenance?.Notes ?? '',
+    ...(maintenanceEnd && { maintenanceEnd }),
+  };
 }
 
 function definedPart({ service, checks }: FloatingPart): StoredService {

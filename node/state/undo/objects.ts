@@ -93,12 +93,21 @@ export function apiValue(tables: Tables, value: PreviousValue): UndoValue {
         ModifyIndex: value.modifyIndex,
       },
     };
-  const { node: Node, generation: Version, maintenance: Maintenance, parts } = value.floating;
+  const { node: Node, generation: Version, maintenance: Maintenance, maintenanceEnd, parts } = value.floating;
   const [main, sidecar] = parts;
   if (main === undefined) throw new Error('state: a floating service without parts');
   const Definition = storedDefinition(main, sidecar);
   return {
-    Instance: { Node, Source: 'floating', Version, Status: '', Maintenance, IsRedacted: false, Definition },
+    Instance: {
+      Node,
+      Source: 'floating',
+      Version,
+      Status: '',
+      Maintenance,
+      ...(maintenanceEnd && { MaintenanceEnd: maintenanceEnd }),
+      IsRedacted: false,
+      Definition,
+    },
   };
 }
 

@@ -27,6 +27,7 @@ export interface FloatingValue {
   readonly parts: readonly StoredService[];
   /** The reason for maintenance mode, or ''. */
   readonly maintenance: string;
+  readonly maintenanceEnd?: string;
 }
 
 /** Shares its memory with the record that it was. */

@@ -65,7 +65,7 @@ export const AGENT_OPERATIONS = {
     'no-key',
     'Enables or disables maintenance mode for the node.',
     undefined,
-    ['enable', 'reason'],
+    ['enable', 'reason', 'for'],
   ),
   agentReload: put(
     ['/v1/agent/reload', 'every-agent'],
@@ -186,7 +186,7 @@ export const AGENT_OPERATIONS = {
     'floating-key',
     'Enables or disables maintenance mode for a service.',
     undefined,
-    ['enable', 'reason'],
+    ['enable', 'reason', 'for'],
     { otherwise: MISSING },
   ),
   agentServiceRecheck: extension(

@@ -78,6 +78,7 @@ export const QUERY_PARAMETERS = {
   dns: text('A DNS message in base64url.'),
   datacenter: text('An alias of `dc` that takes precedence over it.'),
   enable: bool('Enables or disables maintenance mode.'),
+  for: text('Ends maintenance after this duration, such as `2h`. Consul ignores it.'),
   expanded: presence("Includes the token's resolved policies and roles."),
   filter: text('A filter expression such as `ServiceMeta.team == core`.'),
   flags: uint64('An opaque unsigned 64-bit number stored with the value.'),

@@ -139,10 +139,12 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await page.click('[name=all]');
     await press('Start maintenance');
     await page.type('#reason', 'rack move');
+    await page.type('#for', '2h');
     await expectAccessible();
     await press('Start');
     await shows('Maintenance 50');
     await shows('Maintenance: rack move');
+    await shows('(until');
     await expectAccessible();
     await press('End maintenance');
     await shows('No check 50');

@@ -67,7 +67,7 @@ test.each(['since', 'snapshot'])('-%s brings back every kind of object as it was
   const instance = { Name: name, Address: '127.0.0.1', Port: 1, Meta: { zone: 'a' } };
   const Check = { HTTP: 'http://127.0.0.1:1/', Header: { Authorization: ['hunter2'] }, Interval: '1h' };
   await call('PUT', 'agent/service/register', { ...instance, Check, Connect: { SidecarService: {} } });
-  await call('PUT', `agent/service/maintenance/${name}?enable=true&reason=disk`);
+  await call('PUT', `agent/service/maintenance/${name}?enable=true&reason=disk&for=1h`);
   const host = { Node: name, Address: '192.0.2.1', NodeMeta: { rack: '1' } };
   for (const Service of [`${name}-db`, `${name}-mq`]) {
     const Checks = [{ Name: 'ping' }, { Name: Service, ServiceID: Service, Status: 'passing' }];
@@ -82,13 +82,14 @@ test.each(['since', 'snapshot'])('-%s brings back every kind of object as it was
     `health/service/${name}-mq`,
   ];
   const read = async () => {
-    const [{ Definition, Maintenance }] = JSON.parse(
+    const [{ Definition, Maintenance, MaintenanceEnd }] = JSON.parse(
       await call('GET', `internal/proconsul/definitions?service-id=${name}`),
     );
     const texts = await Promise.all(paths.map((path) => call('GET', path)));
     return [
       Definition,
       Maintenance,
+      MaintenanceEnd,
       texts.map((text) => text.replace(/"(?:Create|Modify)Index": ?\d+/g, '')),
     ];
   };

@@ -6,6 +6,7 @@ import { changedFields, DOCKER_OWNER, OWNER_KEY } from '../../../../shared/insta
 import { definitionProblem } from '../../../../shared/instances/validation.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
+import { remainingMs } from '../../../../shared/model/timed-maintenance.ts';
 import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
 import type { CallerResolver } from '../../../acl/caller-resolver.ts';
 import { isUnresolved } from '../../../acl/remote-tokens.ts';
@@ -208,11 +209,13 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
   /** The registration that follows syncs the outputs, which would otherwise wait for `check_update_interval`. */
   async #takeOver(
     wanted: ContainerInstance,
-    { maintenance, check }: Handover,
+    { maintenance, maintenanceEnd, check }: Handover,
     caller: AgentCaller,
   ): Promise<void> {
-    const { local } = this.#options;
-    if (maintenance !== '') await local.setServiceMaintenance(caller, wanted.id, true, maintenance);
+    const { clock, local } = this.#options;
+    const forMs = maintenanceEnd === undefined ? undefined : remainingMs(maintenanceEnd, clock.nowMs());
+    if (maintenance !== '')
+      await local.setServiceMaintenance(caller, wanted.id, true, maintenance, false, forMs);
     await this.#report(wanted);
     // Only a reported status is persisted.
     if (check?.Type === 'ttl' && (check.Status === 'passing' || check.Status === 'warning'))

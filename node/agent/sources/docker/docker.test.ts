@@ -456,6 +456,19 @@ describe('registration', () => {
     },
   );
 
+  test('a renamed container keeps the end of its maintenance', async () => {
+    const world = await start(inspected({ NAME: 'web' }));
+    const outputOf = (id) => world.local.checks().get(`_service_maintenance:${id}`)?.Output;
+    await world.local.setServiceMaintenance(CALLER, ID, true, 'repair', false, 600_000);
+    const output = outputOf(ID);
+    await world.wait(3, 1234);
+    world.container = inspected({ NAME: 'web' }, { Name: '/new' });
+    await world.emit('rename');
+    expect([outputOf(ID), outputOf('n1:new:80')]).toEqual([undefined, output]);
+    await world.wait(11, 60_000);
+    expect(inMaintenance(world)).toEqual([]);
+  });
+
   test('maintenance mode follows a container whose name another has taken while the agent was down', async () => {
     const world = await start(inspected({ NAME: 'web' }));
     await world.local.setServiceMaintenance(CALLER, ID, true, 'repair');

@@ -13,6 +13,7 @@ import { type ContainerInstance, type Identity, labelCheckId, mirrorCheckId } fr
 export interface Handover {
   /** The reason, or '' if it is not in maintenance mode. */
   readonly maintenance: string;
+  readonly maintenanceEnd?: string | undefined;
   /** The check that a label declares. */
   readonly check: HealthCheck | undefined;
 }
@@ -61,6 +62,7 @@ export function handovers(
     const formerId = idOf(former.Definition);
     renamed.set(id, {
       maintenance: former.Maintenance,
+      maintenanceEnd: former.MaintenanceEnd,
       check: checks.get(labelCheckId(formerId)),
     });
     vacated.add(formerId);

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { consulMinorVersion } from '../../../../launch/consul.ts';
 import type { LocalCluster } from '../../../../launch/local-cluster.ts';
 import type { AgentMember } from '../../../../launch/member.ts';
+import { createClient } from '../../../../shared/client/client.ts';
 import { eventually, eventuallyHolds } from '../../../../shared/testing/eventually.ts';
 import { request } from '../../../../shared/testing/request.ts';
 import { FOUR_PROCESSES, installPackage, STANDALONE, WORKER } from '../../gateway-runtimes.ts';
@@ -232,6 +233,25 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
 
   describe.each([STANDALONE, WORKER])('$name, with restricted tokens', (runtime) => {
     const id = (name: string) => `${name}-${runtime === WORKER ? 'worker' : 'node'}`;
+
+    test('maintenance with an end is refused, because Consul would ignore the end', async () => {
+      await using gateway = await startGateway(cluster, runtime);
+      await registerAt(healthy, id('timed'));
+      const refusal = [400, expect.stringContaining('needs Proconsul 0.10.0')];
+      for (const path of [`service/maintenance/${id('timed')}`, 'maintenance']) {
+        const reply = await gateway.put(`agent/${path}?enable=true&for=1h`);
+        expect([reply.status, reply.text]).toEqual(refusal);
+      }
+      const { agent } = createClient({ address: healthy.url, token: cluster.token });
+      for (const pending of [
+        () => agent.services.setMaintenance(id('timed'), true, '', { forMs: 1000 }),
+        () => agent.setMaintenance(true, '', { forMs: 1000 }),
+      ])
+        expect(await pending().catch(({ status, message }) => [status, message])).toEqual(refusal);
+      expect(Object.keys(await cluster.call(healthy, 'agent/checks')).join()).not.toMatch(
+        /_node_maint|maintenance:timed/,
+      );
+    });
 
     test("a token that may not see the instance gets its agent's refusal", async () => {
       await using gateway = await startGateway(cluster, runtime);

@@ -1,0 +1,158 @@
+/**
+ * Maintenance that ends by itself, on a cluster with default-deny ACLs.
+ *
+ * @module-tag long
+ */
+
+import { describe, expect, test } from 'vitest';
+import { CLIENTS, SERVERS, SecuredCluster } from './cluster.ts';
+import { createTeams, deleteToken } from './teams.ts';
+
+const SERVICE = 'agent/service/maintenance/a-web';
+
+const register = (cluster, via, Status = 'passing') =>
+  cluster.ok('PUT', 'agent/service/register', {
+    via,
+    body: { Name: 'a-web', Address: '192.0.2.1', Port: 80, Check: { CheckID: 'c', TTL: '24h', Status } },
+  });
+const checksOf = async (cluster) => (await cluster.ok('GET', 'health/service/a-web'))[0].Checks;
+const maintenanceOf = async (cluster) => (await checksOf(cluster)).find(({ Type }) => Type === 'maintenance');
+const endMsOf = async (cluster) => Date.parse((await maintenanceOf(cluster)).Output.split(' at ')[1]);
+const warningOf = ({ headers }) => JSON.stringify(headers).match(/already in maintenance/)?.[0];
+
+/** Asserts that maintenance lasts until this time, and no more than a few seconds longer. */
+async function expectEnd(cluster, endMs) {
+  await cluster.sleep(endMs - cluster.clock.nowMs() - 500);
+  expect(await endMsOf(cluster)).toBe(endMs);
+  await cluster.sleep(3000);
+  expect(await maintenanceOf(cluster)).toBeUndefined();
+}
+
+describe.each([
+  { kind: 'a floating service', home: 'gateway', path: SERVICE, via: 'gateway' },
+  { kind: "an agent's service", home: 'client1', path: SERVICE, via: 'gateway' },
+  { kind: 'a node', home: 'client1', path: 'agent/maintenance', via: 'client1' },
+])('$kind', ({ home, path, via }) => {
+  const put = (cluster, query, call = {}) => cluster.call('PUT', `${path}?${query}`, { via, ...call });
+
+  test('loses only its maintenance check at the end, and the history says so', () =>
+    SecuredCluster.run(async (cluster) => {
+      await register(cluster, home, 'critical');
+      const startMs = cluster.clock.nowMs();
+      expect((await put(cluster, 'enable=true&for=2m&reason=disk')).status).toBe(200);
+      const endMs = await endMsOf(cluster);
+      expect(endMs - startMs).toBeGreaterThanOrEqual(120_000);
+      expect(endMs - startMs).toBeLessThan(122_000);
+      const end = new Date(endMs).toISOString().replace('.000', '');
+      const [instance] = await cluster.ok('GET', 'internal/proconsul/definitions');
+      expect(instance.MaintenanceEnd ?? instance.NodeMaintenanceEnd).toBe(end);
+      await expectEnd(cluster, endMs);
+      expect(await checksOf(cluster)).toContainEqual(
+        expect.objectContaining({ CheckID: 'c', Status: 'critical' }),
+      );
+      const history = await cluster.ok('GET', 'history');
+      expect(
+        history.filter(({ CheckID }) => CheckID?.includes('_maintenance')).map(({ Detail }) => Detail),
+      ).toEqual([`Reached its end, ${end}`, `Until ${end}: disk`]);
+    }));
+
+  test('gets the end of a later request, and none from one without `for`', () =>
+    SecuredCluster.run(async (cluster) => {
+      await register(cluster, home);
+      await put(cluster, 'enable=true&for=1m&reason=deploy');
+      await put(cluster, 'enable=true&for=5m');
+      await cluster.sleep(180_000);
+      expect(await maintenanceOf(cluster)).toMatchObject({ Notes: 'deploy' });
+      await put(cluster, 'enable=true&for=30s');
+      await expectEnd(cluster, await endMsOf(cluster));
+
+      await put(cluster, 'enable=true&for=1m&reason=deploy');
+      expect(warningOf(await put(cluster, 'enable=true&reason=operator'))).toBeUndefined();
+      const refused = await put(cluster, 'enable=true&for=10s&reason=deploy');
+      expect([refused.status, warningOf(refused)]).toEqual([200, 'already in maintenance']);
+      await cluster.sleep(180_000);
+      expect(await maintenanceOf(cluster)).toMatchObject({ Notes: 'operator', Output: '' });
+    }));
+
+  test('keeps its end through a registration, a move, an election and a restore', () =>
+    SecuredCluster.run(async (cluster) => {
+      await register(cluster, home);
+      await put(cluster, 'enable=true&for=1m');
+      const archive = await cluster.save();
+      await put(cluster, 'enable=true&for=10m');
+      const endMs = await endMsOf(cluster);
+      if (home !== 'gateway') await cluster.restore(archive);
+      else await cluster.restore(await cluster.save());
+      await register(cluster, home);
+      await cluster.sleep(150_000);
+      if (home === 'gateway') {
+        const { Node } = await maintenanceOf(cluster);
+        cluster.kill(Node);
+        await cluster.sleep(30_000);
+        expect((await maintenanceOf(cluster)).Node).not.toBe(Node);
+      }
+      await cluster.changeLeader();
+      await expectEnd(cluster, endMs);
+    }));
+
+  test('refuses a bad duration, and stays as it was', () =>
+    SecuredCluster.run(async (cluster) => {
+      await register(cluster, home);
+      for (const query of ['for=0', 'for=0s', 'for=-1h', 'for=2', 'for=1d', 'for=', 'for'])
+        expect(await put(cluster, `enable=true&${query}`), query).toMatchObject({ status: 400 });
+      for (const query of ['enable=false&for=1h', 'for=1h', 'enable=temporarily'])
+        expect(await put(cluster, query), query).toMatchObject({ status: 400 });
+      expect(await maintenanceOf(cluster)).toBeUndefined();
+    }));
+});
+
+test.each(['gateway', 'client1'])(
+  "at %s, 40 ms from the servers, it ends after its caller's token is gone",
+  (home) =>
+    SecuredCluster.run(async (cluster) => {
+      for (const server of SERVERS)
+        for (const other of [...CLIENTS, 'gateway'])
+          cluster.links.clog(cluster.ipOf(other), cluster.ipOf(server), 40);
+      const { a, b } = await createTeams(cluster);
+      await register(cluster, home);
+      expect((await cluster.call('PUT', `${SERVICE}?enable=true&for=1m`, { token: b.SecretID })).status).toBe(
+        403,
+      );
+      await cluster.ok('PUT', `${SERVICE}?enable=true&for=1m`, { token: a.SecretID });
+      await deleteToken(cluster, a);
+      await expectEnd(cluster, await endMsOf(cluster));
+    }),
+);
+
+test("another agent cannot give an end to a floating service's maintenance that has none", () =>
+  SecuredCluster.run(async (cluster) => {
+    await register(cluster, 'gateway');
+    await cluster.ok('PUT', `${SERVICE}?enable=true&reason=operator`);
+    const { Node } = await maintenanceOf(cluster);
+    const call = { via: CLIENTS.find((name) => name !== Node), headers: ['X-Proconsul-Floating', '1'] };
+    expect(warningOf(await cluster.call('PUT', `${SERVICE}?enable=true&for=5s`, call))).toBeDefined();
+    await cluster.sleep(60_000);
+    expect(await maintenanceOf(cluster)).toMatchObject({ Notes: 'operator', Output: '' });
+  }));
+
+test("a gateway's retries do not postpone the end", () =>
+  SecuredCluster.run(async (cluster) => {
+    await register(cluster, 'gateway');
+    cluster.kill((await checksOf(cluster))[0].Node);
+    const startMs = cluster.clock.nowMs();
+    await cluster.ok('PUT', `${SERVICE}?enable=true&for=1m`);
+    expect(cluster.clock.nowMs() - startMs).toBeGreaterThan(3000);
+    expect((await endMsOf(cluster)) - startMs).toBeLessThan(62_000);
+  }));
+
+test("a deployment's request during an operator's drain does not end the node's maintenance", () =>
+  SecuredCluster.run(async (cluster) => {
+    await register(cluster, 'gateway');
+    const via = (await checksOf(cluster))[0].Node;
+    const put = (query) => cluster.ok('PUT', `agent/maintenance?enable=true${query}`, { via });
+    await Promise.all([put(''), put('&for=5s')]);
+    await cluster.sleep(60_000);
+    expect(await cluster.ok('GET', 'agent/checks', { via })).toMatchObject({
+      _node_maintenance: { Output: '' },
+    });
+  }));
