@@ -124,7 +124,8 @@ export function createRegistrar({
     // Another agent may have the ID too, and take precedence.
     if (options.isClaim === true) throw refused(CLAIM_REFUSED.text);
     if (cas !== undefined) requireVersion(ownDefinition(registry.state, nodeName, mainId), cas);
-    // A direct registration converts a floating service to a local one.
+    // A direct registration converts a floating service to a local one. The release may remove its checks from the agent.
+    const maintenance = placement && registry.state.check(serviceMaintenanceId(mainId));
     if (placement !== undefined) await reconciler.release(placement.id, caller.token);
     const isNew = registry.state.service(mainId) === undefined;
     const unwanted = new Set(options.replaceExistingChecks ? registry.state.checkIdsOf(mainId) : []);
@@ -140,6 +141,11 @@ export function createRegistrar({
         checkIds.push(check.CheckID);
         unwanted.delete(check.CheckID);
       }
+    }
+    if (maintenance !== undefined && (cas !== undefined || !options.replaceExistingChecks)) {
+      registry.setCheck({ ...maintenance, token: caller.token });
+      checkIds.push(maintenance.check.CheckID);
+      saves.push(...registry.saveChecks([maintenance.check.CheckID]));
     }
     for (const id of unwanted) saves.push(...registry.removeCheck(id, caller.token));
     const pushed = sync.pushed(serviceIds, [...checkIds, ...unwanted]);

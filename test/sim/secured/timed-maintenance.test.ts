@@ -156,3 +156,17 @@ test("a deployment's request during an operator's drain does not end the node's 
       _node_maintenance: { Output: '' },
     });
   }));
+
+test('a deregistration ends it, and a service that becomes its agent’s own keeps the end', () =>
+  SecuredCluster.run(async (cluster) => {
+    await register(cluster, 'gateway');
+    await cluster.ok('PUT', `${SERVICE}?enable=true&for=1m`);
+    await cluster.ok('PUT', 'agent/service/deregister/a-web');
+    await register(cluster, 'gateway');
+    expect(await maintenanceOf(cluster)).toBeUndefined();
+    await cluster.ok('PUT', `${SERVICE}?enable=true&for=2m`);
+    const endMs = await endMsOf(cluster);
+    await cluster.sleep(5000);
+    await register(cluster, (await maintenanceOf(cluster)).Node);
+    await expectEnd(cluster, endMs);
+  }));
