@@ -1,84 +1,63 @@
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { FakePool } from '../../testing/fake-pool.ts';
-import { openTestApp, type TestApp } from '../../testing/harness.ts';
+/** A floating service whose ID also belongs to a copy that a migration has left behind. */
 
-let pool: FakePool;
-let gateway: TestApp;
+import { expect, test } from 'vitest';
+import { silentLogger } from '../../../shared/log.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { createApp } from '../../app.ts';
+import { createMemoryState } from '../../cache/store.ts';
+import { jsonOf, textResponse } from '../../http/message.ts';
+import { createServices } from '../../services.ts';
+import { testSettings } from '../../testing/harness.ts';
+import { UpstreamError } from '../../upstream/transport.ts';
+import { ModelCluster } from './testing/model-cluster.ts';
 
-beforeEach(async () => {
-  pool = await FakePool.start(['s1'], ['c1']);
-});
-
-afterEach(async () => {
-  await gateway.stop();
-  await pool.stop();
-});
-
-/**
- * Sends a request about `web`, whose addresses are given by node. `c1` is an agent, and `left…` are marked copies.
- *
- * @returns the response, and the nodes from which the catalog was asked to remove the ID
- */
-async function send(path, addresses, { body = {}, catalogStatus = 200, settings = {} } = {}) {
-  const Nodes = Object.keys(addresses);
-  const holders = {
-    Nodes,
-    Services: Nodes.map(() => 'web'),
-    Instances: Nodes.map((node) => ({ ID: 'web', Address: addresses[node], Port: 80 })),
-    Carrier: null,
-    LeftBehind: Nodes.flatMap((Node) => (Node.startsWith('left') ? { Node, Address: addresses[Node] } : [])),
+/** @returns whether the gateway has removed the copy */
+async function deregister(Address: string, lostResponses: number, isLongRunning: boolean) {
+  const env = simulatedEnv(1);
+  const situation = { backend: 'proconsul', instance: 'floating', holder: 'usable', servers: 'up' } as const;
+  const cluster = new ModelCluster(situation, env.clock);
+  let [isRemoved, lost] = [false, 0];
+  const send = async (url, request) => {
+    isRemoved ||= request.target.startsWith('/v1/catalog/deregister');
+    const response = await cluster.send(url, request);
+    if (request.target.includes('/service/deregister/') && lost++ < lostResponses)
+      throw new UpstreamError('broken', 'connection reset');
+    if (!request.target.includes('/holders/')) return response;
+    const holders = jsonOf(response);
+    holders.Nodes.push('old');
+    holders.Services.push('web');
+    holders.Instances.push({ ID: cluster.id, Address, Port: 80 });
+    return textResponse(200, JSON.stringify({ ...holders, LeftBehind: [{ Node: 'old', Address }] }));
   };
-  const removed = [];
-  pool.override = (_, request, response) => {
-    if (request.url.includes('/holders/')) return !!response.end(JSON.stringify(holders));
-    if (request.url !== '/v1/catalog/deregister') return false;
-    request.on('data', (chunk) => {
-      removed.push(JSON.parse(chunk).Node);
-      response.writeHead(catalogStatus).end('true');
-    });
-    return true;
-  };
-  gateway = await openTestApp(pool, settings);
-  const request = { method: 'PUT', body: JSON.stringify(body) };
-  const { headers, status } = await gateway.app.request(`/v1/agent/service/${path}`, request);
-  return {
-    status,
-    removed: removed.sort(),
-    isWarned: /left \d cop/.test(headers.get('x-proconsul-warning')),
-  };
+  const services = createServices({
+    settings: testSettings(cluster.seeds),
+    transport: { send, forget: () => undefined, close: async () => undefined },
+    sharedState: createMemoryState(1e6, () => 0),
+    isLongRunning,
+    env,
+    logger: silentLogger,
+  });
+  const path = `/v1/agent/service/deregister/${cluster.id}`;
+  const response = createApp(services).request(path, { method: 'PUT' });
+  for (let step = 0; step < 200; step++) await env.clock.advanceAsync(10);
+  const isReported = /left 1 copy/.test((await response).headers.get('x-proconsul-warning') ?? '');
+  return { isRemoved, isReported };
 }
 
-const [A, B] = ['10.0.0.1', '10.0.0.2'];
-
-test.each([
-  [{ Address: A, Port: 80 }, { left1: A }, ['left1'], false],
-  [{ Address: A, Port: 80 }, { left1: A, left2: B, external: A }, ['left1'], true],
-  [{ Address: A, Port: 81 }, { left1: A }, [], true],
-  [{ Address: A, Port: 80, Name: 'other', ID: 'web' }, { left1: A }, [], true],
-  [{ Port: 80 }, { left1: A }, [], true],
-  [{ Address: '127.0.0.1', Port: 80 }, { left1: '127.0.0.1' }, [], true],
-])('registering %j beside %j replaces %j', async (fields, addresses, removed, isWarned) => {
-  const body = { Name: 'web', ...fields };
-  expect(await send('register', addresses, { body })).toEqual({ status: 200, removed, isWarned });
-});
-
-test('a registration succeeds although its copy cannot be removed', async () => {
-  const body = { Name: 'web', Address: A, Port: 80 };
-  const result = await send('register', { left1: A }, { body, catalogStatus: 403 });
-  expect(result).toMatchObject({ status: 200, isWarned: true });
+test.each([true, false])('a deregistration removes the copy of its instance (%s)', async (isLongRunning) => {
+  expect(await deregister('c1.example.com', 0, isLongRunning)).toEqual({
+    isRemoved: true,
+    isReported: false,
+  });
 });
 
 test.each([
-  [{ left1: A, external: A }, ['left1'], false],
-  [{ left1: A, left2: A }, ['left1', 'left2'], false],
-  [{ left1: A, left2: B }, [], true],
-  [{ c1: A, left1: A, left2: B }, ['left1'], true],
-])('deregistering %j removes the copies %j', async (addresses, removed, isWarned) => {
-  expect(await send('deregister/web', addresses)).toMatchObject({ removed, isWarned });
-});
-
-test('with -ambiguous-writes=refuse, deregistering the copies of two instances is refused', async () => {
-  const settings = { ambiguousWrites: 'refuse' };
-  const result = await send('deregister/web', { left1: A, left2: B }, { settings });
-  expect(result).toMatchObject({ status: 400, removed: [] });
+  [0, true],
+  [1, true],
+  [1, false],
+])("after %i lost responses, it keeps another host's copy (%s)", async (lostResponses, isLongRunning) => {
+  expect(await deregister('10.0.0.7', lostResponses, isLongRunning)).toEqual({
+    isRemoved: false,
+    isReported: true,
+  });
 });

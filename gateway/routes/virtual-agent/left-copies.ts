@@ -27,10 +27,14 @@ export function replacedCopies({ body, id }: IdCall, location: Location): LeftCo
   return copies.filter(({ instance }) => isSameInstance(instance, registered));
 }
 
-/** The copies of the agents' instances that are being deregistered. Without any, all copies if they are of one instance. */
-export function removedCopies(location: Location): readonly LeftCopy[] {
+/**
+ * The copies of the agents' instances that are being deregistered. Without any, all copies if they are of one instance.
+ *
+ * @param mayBeDone an earlier attempt may have removed the caller's instance, so that only another host's copy remains
+ */
+export function removedCopies(location: Location, mayBeDone: boolean): readonly LeftCopy[] {
   const copies = leftCopiesOf(location);
-  if (!isHeld(location)) return hasOnlyRivalCopies(location) ? [] : copies;
+  if (!isHeld(location)) return mayBeDone || hasOnlyRivalCopies(location) ? [] : copies;
   return copies.filter((copy) =>
     holdersOf(location).some(({ instance }) => instance && isSameInstance(instance, copy.instance)),
   );

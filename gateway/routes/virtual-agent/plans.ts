@@ -175,7 +175,8 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
   if (call.kind === 'check' && isUnserved(location)) return RETRY;
 
   const deadNodes = deadNodesOf(location);
-  const copies = outsidersOf(location).length > 0 ? [] : removedCopies(location);
+  const mayBeDone = view.mayBeReplay || call.request.effects?.isPartial === true;
+  const copies = outsidersOf(location).length > 0 ? [] : removedCopies(location, mayBeDone);
   warnings.push(...keptCopyWarnings(location, copies));
   const targets = worthTrying(location).map(
     ({ node, role }): Target =>
