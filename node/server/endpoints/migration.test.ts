@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { FINISHED } from '../../../shared/model/migration.ts';
 import * as rpc from '../../rpc/endpoints.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
 import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
@@ -66,4 +67,16 @@ test('homes and the ledger survive a snapshot, and the end of the migration lift
   update({ End: 'finish' });
   expect(harness.write(rpc.kvApply, kvWrite('set', 'a'))).toBe(true);
   expect(harness.value(rpc.migrationLedger, {})).toEqual([]);
+});
+
+test('the holders of the service consul give the state of the migration, and follow its changes', () => {
+  const read = (harness) => harness.read(rpc.catalogHolders, { kind: 'service', id: 'consul' });
+  expect(read(new Harness()).value.Migration).toBe('none');
+  const { harness, update } = mirroring();
+  expect(read(harness)).toMatchObject({
+    value: { Migration: 'running' },
+    topics: expect.arrayContaining(['migration']),
+  });
+  update({ End: 'finish', Ledger: [{ Name: FINISHED, Value: 'true' }] });
+  expect(read(harness).value.Migration).toBe('finished');
 });
