@@ -37,10 +37,14 @@ export async function readLeftBehind(client: ApiClient): Promise<LeftInstance[]>
   );
   const left: LeftInstance[] = [];
   let nodes = 0;
-  for (const { Node, Notes } of checks) {
+  for (const { ModifyIndex, Node, Notes } of checks) {
     if (Notes !== LEFT_BEHIND || agents.has(Node)) continue;
     const path = `/v1/catalog/node-services/${encodeURIComponent(String(Node))}`;
-    const instances = instancesOf({ ...(await client.get<Fields | null>(path)), Node });
+    // An instance that was added after the mark is an external service.
+    const Services = list((await client.get<Fields | null>(path))?.Services).filter(
+      ({ CreateIndex }) => Number(CreateIndex) <= Number(ModifyIndex),
+    );
+    const instances = instancesOf({ Node, Services });
     left.push(...instances);
     if (instances.length > 0 && ++nodes >= MAX_READ_NODES) break;
   }

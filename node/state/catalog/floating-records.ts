@@ -242,7 +242,10 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
   const [nodes, carrier] = exact.length > 0 ? [exact, undefined] : [all, placed?.node];
   const LeftBehind = (isService ? nodes : []).flatMap((node) => {
     const check = (checkId: string) => tables.checks.get(compoundKey(node, nameKey(checkId)));
-    const isLeft = check(PLACEHOLDER_CHECK)?.Notes === LEFT_BEHIND && check(GOSSIP_CHECK_ID) === undefined;
+    const mark = check(PLACEHOLDER_CHECK);
+    // An instance that was added after the mark is an external service.
+    const createIndex = tables.instances.get(compoundKey(node, key))?.service.CreateIndex ?? 0;
+    const isLeft = mark?.Notes === LEFT_BEHIND && createIndex <= mark.ModifyIndex && !check(GOSSIP_CHECK_ID);
     const copy = isLeft ? tables.nodes.get(node)?.node : undefined;
     return copy ? { Node: copy.Node, Address: instanceOn(node).Address || copy.Address } : [];
   });

@@ -118,6 +118,18 @@ describe.runIf(consul !== undefined)('after import -finish', () => {
     expect(await placesOf('rival')).toEqual(['client1 rival', 'server1-consul rival']);
   });
 
+  test('an external service that is registered on such a node later is no copy', async () => {
+    const Service = { ID: 'added', Service: 'added', Address: '10.0.0.7', Port: 80 };
+    await present.call(present.servers[0], 'catalog/register', {
+      Node: 'client1',
+      SkipNodeUpdate: true,
+      Service,
+    });
+    expect(await cli('doctor')).not.toContain('"added"');
+    expect((await put('deregister/added')).status).toBe(404);
+    expect(await placesOf('added')).toEqual(['client1 added']);
+  });
+
   test('doctor warns of a copy until it is removed', async () => {
     expect(await cli('doctor')).toMatch(/^Warning: left-in-consul: "kept" on client1 /m);
     await put('deregister/kept');
