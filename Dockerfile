@@ -47,6 +47,10 @@ RUN chmod 0755 packaging/proconsul.cjs \
   && mkdir -p /consul/data /consul/backups /consul/config /consul/cluster /consul/prometheus \
   && for role in server1 server2 server3 client gateway prometheus; do mkdir -p /consul/secrets/$role; done \
   && chown -R 1000:1000 /consul
+# The Release workflow adds the version, the revision, the source and the date.
+LABEL org.opencontainers.image.title="Proconsul" \
+  org.opencontainers.image.description="A Consul-compatible service registry: agent, gateway and CLI" \
+  org.opencontainers.image.licenses="Apache-2.0"
 USER 1000:1000
 VOLUME /consul/data
 EXPOSE 8300 8301 8301/udp 8302 8302/udp 8500 8600 8600/udp

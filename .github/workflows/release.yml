@@ -16,8 +16,43 @@ jobs:
     with:
       tier: all
 
+  # Emulation is slow, and Node.js can crash in it. Each image is built and started on its own architecture.
+  image:
+    if: github.event_name == 'push'
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Build, start and save the image
+        shell: bash
+        run: |
+          version="${GITHUB_REF_NAME#v}" epoch=$(git log -1 --format=%ct) label=org.opencontainers.image
+          image="proconsul:$version-$ARCHITECTURE"
+          docker build --tag "$image" --build-arg "SOURCE_DATE_EPOCH=$epoch" \
+            --label "$label.version=$version" --label "$label.revision=$(git rev-parse HEAD)" \
+            --label "$label.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+            --label "$label.created=$(date --utc --date "@$epoch" +%Y-%m-%dT%H:%M:%SZ)" .
+          test "$(docker image inspect --format '{{.Architecture}}' "$image")" = "$ARCHITECTURE"
+          packaging/check-image "$image"
+          docker save "$image" | gzip >"$RUNNER_TEMP/proconsul-image-$version-$ARCHITECTURE.tar.gz"
+      - uses: actions/upload-artifact@v5
+        with:
+          name: image-${{ matrix.architecture }}
+          path: ${{ runner.temp }}/proconsul-image-*.tar.gz
+          if-no-files-found: error
+          compression-level: 0
+
   release:
-    needs: ci
+    needs: [ci, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
@@ -43,16 +78,24 @@ jobs:
           awk -v version="${GITHUB_REF_NAME#v}" '/^## / { found = ($2 == version); next } found' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
           test -s "$RUNNER_TEMP/notes.md"
       - run: npm run package
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: image-*
+          merge-multiple: true
+          path: dist/packages
+      - name: Add the images' checksums
+        working-directory: dist/packages
+        run: sha256sum proconsul-image-*.tar.gz >>SHA256SUMS
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}
         run: gh release create "$GITHUB_REF_NAME" dist/packages/* --draft --verify-tag --notes-file "$RUNNER_TEMP/notes.md"
 
-  # Runs when the draft is published, because a registry has no drafts.
+  # Runs when the draft is published, because a registry has no drafts. It pushes the draft's images, and builds none.
   publish:
     if: github.event_name == 'release'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 20
     permissions:
       contents: read
       packages: write
@@ -60,8 +103,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: docker/setup-qemu-action@v4
-      - uses: docker/setup-buildx-action@v4
       - uses: azure/setup-helm@v5
       - name: Publish the image and the chart
         env:
@@ -70,8 +111,14 @@ jobs:
           registry="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" version="${GITHUB_REF_NAME#v}"
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker buildx build --push --platform linux/amd64,linux/arm64 --tag "$registry/proconsul:$version" \
-            --build-arg "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" .
+          gh release download "$GITHUB_REF_NAME" --pattern 'proconsul-image-*' --pattern SHA256SUMS --dir "$RUNNER_TEMP/images"
+          (cd "$RUNNER_TEMP/images" && sha256sum --check --ignore-missing SHA256SUMS)
+          for architecture in amd64 arm64; do
+            docker load --input "$RUNNER_TEMP/images/proconsul-image-$version-$architecture.tar.gz"
+            docker tag "proconsul:$version-$architecture" "$registry/proconsul:$version-$architecture"
+            docker push "$registry/proconsul:$version-$architecture"
+          done
+          docker buildx imagetools create --tag "$registry/proconsul:$version" "$registry/proconsul:$version"-{amd64,arm64}
           sed -i "s|^  repository: \"\"|  repository: $registry/proconsul|" packaging/helm/values.yaml
           helm package packaging/helm --destination "$RUNNER_TEMP"
           helm template "$RUNNER_TEMP/proconsul-$version.tgz" | grep -F "$registry/proconsul:$version"

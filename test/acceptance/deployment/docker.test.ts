@@ -199,6 +199,10 @@ describe.runIf(canRun)('Docker', () => {
     );
   });
 
+  test("the image passes the Release workflow's check", async () => {
+    expect(await shell('packaging/check-image proconsul:local')).toContain(manifest.version);
+  });
+
   test('explains a bind mount that belongs to root', async () => {
     const flags = ['--rm', '--network=none', `--volume=${folder.path}/mounted:/consul/data`];
     await expect(
