@@ -10,8 +10,10 @@ const DELAYS = [
   [2000, 2000],
 ];
 const SEEDS = [1, 2, 3];
+/** The disk writes of the other servers that a handover may wait for, one after the other. */
+const SYNCS_PER_HANDOVER = 4;
 
-async function started(seed, size = 3, multiplier = 5) {
+async function started(seed, { size = 3, multiplier = 5 } = {}) {
   const cluster = new Cluster({ seed, size, maxDiskDelayMs: 1, node: { timing: raftTiming(multiplier) } });
   await cluster.bootstrap();
   const { node, server } = await cluster.elected();
@@ -47,7 +49,7 @@ describe.each(DELAYS)('with %i to %i ms per write on every server', (...delays) 
     [3, 10],
     [5, 5],
   ])('%i servers at multiplier %i keep their leader, reads and writes', async (size, multiplier) => {
-    const { cluster, node } = await started(size, size, multiplier);
+    const { cluster, node } = await started(SEEDS[0], { size, multiplier });
     const { term } = node.status();
     slowDown(cluster.servers, delays);
     const outcomes = [];
@@ -67,7 +69,7 @@ describe.each(DELAYS)('with %i to %i ms per write on every server', (...delays) 
     '%i servers at multiplier %i replace a killed leader',
     async (size, multiplier) => {
       for (const seed of SEEDS) {
-        const { cluster, server } = await started(seed, size, multiplier);
+        const { cluster, server } = await started(seed, { size, multiplier });
         slowDown(cluster.servers, delays);
         await write(cluster, 3000 + 333 * seed);
         cluster.crash(server);
@@ -108,7 +110,7 @@ test.each(SEEDS)('a fast candidate wins with the vote of a slow server (seed %i)
 test.each([1, 2, 3, 4, 5, 6, 7, 8])(
   'two fast and two slow servers elect a leader (seed %i)',
   async (seed) => {
-    const { cluster, server, others } = await started(seed, 5);
+    const { cluster, server, others } = await started(seed, { size: 5 });
     slowDown(others.slice(2), [2000, 2000]);
     cluster.crash(server);
     await cluster.propose((await cluster.elected()).node, 'after');
@@ -117,7 +119,7 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])(
 );
 
 test('a second failed transfer does not restore the lease while the first target may still win', async () => {
-  const { cluster, node, server, others } = await started(1, 5);
+  const { cluster, node, server, others } = await started(1, { size: 5 });
   const [first, second] = others;
   first.disk.stick();
   await cluster.settled(node.transferLeadership(first.peer.id).catch(String));
@@ -136,18 +138,21 @@ describe.each([3, 5])('among %i servers', (size) => {
     ['full', (disk) => disk.fillUpAfter(0), 100],
   ])('a leader whose disk alone is %s hands over', async (_, harm, limitMs) => {
     for (const seed of SEEDS) {
-      const { cluster, server, others } = await started(seed, size);
-      slowDown(others, [0, 100 * (seed - 1)]);
+      const { cluster, server, others } = await started(seed, { size });
+      const otherDisksMs = 100 * (seed - 1);
+      slowDown(others, [0, otherDisksMs]);
       await write(cluster, 1000);
       harm(server.disk);
       const isDone = () => others.includes(cluster.leader());
-      expect(await write(cluster, 5000, { isDone })).toBeLessThanOrEqual(limitMs + 400 * (seed - 1));
+      expect(await write(cluster, 5000, { isDone })).toBeLessThanOrEqual(
+        limitMs + SYNCS_PER_HANDOVER * otherDisksMs,
+      );
     }
   });
 
   test('failover takes under a second after a long partition', async () => {
     for (const seed of SEEDS) {
-      const { cluster } = await started(seed, size);
+      const { cluster } = await started(seed, { size });
       for (const a of cluster.servers)
         for (const b of cluster.servers) cluster.network.cut(a.peer.address, b.peer.address);
       await cluster.advance(60_000);
