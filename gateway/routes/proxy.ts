@@ -13,8 +13,8 @@ import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
-import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/before-consul.ts';
 import { assignedNodeOf } from './virtual-agent/call.ts';
+import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/in-front-of-consul.ts';
 import { durationOf, sendTimed } from './virtual-agent/timed-maintenance.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 

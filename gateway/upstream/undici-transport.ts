@@ -12,11 +12,11 @@ import {
   type RequestBody,
   type UpstreamResponse,
 } from '../http/message.ts';
-import { AgentPools, type AgentPoolsOptions } from './agent-pools.ts';
+import { AgentConnections, type AgentConnectionsOptions } from './agent-connections.ts';
 import { DROPPED, receivingBytes } from './large-responses.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
-export interface UndiciTransportOptions extends Omit<AgentPoolsOptions, 'connect'> {
+export interface UndiciTransportOptions extends Omit<AgentConnectionsOptions, 'connect'> {
   /** Maximum size of a buffered response. */
   readonly responseLimitBytes: number;
   readonly connectTimeoutMs: number;
@@ -28,14 +28,14 @@ export interface UndiciTransportOptions extends Omit<AgentPoolsOptions, 'connect
 const STREAM_BUFFER_BYTES = 256 * 1024;
 
 export function createUndiciTransport(options: UndiciTransportOptions): Transport {
-  const agents = new Map<string, AgentPools>();
+  const agents = new Map<string, AgentConnections>();
   /** Includes those of agents that have left the pool, until their requests end. */
-  const open = new Set<AgentPools>();
+  const open = new Set<AgentConnections>();
   const connect = options.connect ?? buildConnector({ allowH2: false, timeout: options.connectTimeoutMs });
-  const poolsOf = (baseUrl: string): AgentPools => {
+  const poolsOf = (baseUrl: string): AgentConnections => {
     const known = agents.get(baseUrl);
     if (known !== undefined) return known;
-    const pools: AgentPools = new AgentPools(baseUrl, { ...options, connect }, () => {
+    const pools: AgentConnections = new AgentConnections(baseUrl, { ...options, connect }, () => {
       open.delete(pools);
       if (agents.get(baseUrl) === pools) agents.delete(baseUrl);
     });

@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { parseJson } from '../api.ts';
 import { CodeField } from '../components/code-field.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { type Fields, record, records, text } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
@@ -213,7 +213,7 @@ function NameSelect({ of, chosen, change }: NameSelectProps): ComponentChildren 
             ))}
         </select>
       </div>
-      <Unread of={{ [of]: missing(known) }} />
+      <Unread of={{ [of]: errorIfNoValue(known) }} />
     </fieldset>
   );
 }

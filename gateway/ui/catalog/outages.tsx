@@ -12,7 +12,7 @@ import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { Outage } from '../../../shared/model/ui.ts';
 import { type ApiError, parseJson } from '../api.ts';
 import { Note, Since, StatusIcon } from '../components/parts.tsx';
-import { missing } from '../components/unread.tsx';
+import { errorIfNoValue } from '../components/unread.tsx';
 import { byName, pluralize, timeOf } from '../format.ts';
 import { type CurrentOutage, readServices, type ServiceRow } from '../model.ts';
 import { useLive, useNow, useScope } from '../scope.ts';
@@ -49,7 +49,10 @@ export function useOutages(state = ''): WithOutages<readonly CurrentOutage[]> {
   const current = failed && [...inUse, ...failed];
   // Counting is off on purpose, and the page of each service says so.
   const listError = list !== undefined || error?.message.includes(COUNTING_OFF) ? undefined : error;
-  return { value: useMemo(() => current, [JSON.stringify(current)]), error: missing(live) ?? listError };
+  return {
+    value: useMemo(() => current, [JSON.stringify(current)]),
+    error: errorIfNoValue(live) ?? listError,
+  };
 }
 
 /** Adds the outages to their services. The previous outages bridge the time between a removal and the next ones. */

@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { reasonText } from '../../../shared/health/unknown-health.ts';
 import { AbsenceError, type ApiResponse, parseJson } from '../api.ts';
-import { unlessAbsent } from '../components/unread.tsx';
+import { errorUnlessUnsupported } from '../components/unread.tsx';
 import { type Fields, records, text } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 import { useLocalDatacenter } from './local-datacenter.ts';
@@ -38,7 +38,7 @@ export function useSyncProblems(): SyncProblemOf {
         label: 'Not current',
         reason: `This is the last known status: ${reasonText(entry)}.`,
       };
-    if (unlessAbsent(error) !== undefined)
+    if (errorUnlessUnsupported(error) !== undefined)
       return unknown('Whether this status is current could not be read.');
     // Without the list of agents, the page says so once instead of on each instance.
     if (!hasAgent || pool.error instanceof AbsenceError) return undefined;

@@ -6,7 +6,7 @@ import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
 import { type ApiError, parseJson } from '../api.ts';
 import { StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import { missing } from '../components/unread.tsx';
+import { errorIfNoValue } from '../components/unread.tsx';
 import { pluralize } from '../format.ts';
 import { useLive, useNow, useScope } from '../scope.ts';
 
@@ -23,7 +23,7 @@ export function useUnknownHealth(): {
   );
   const nowMs = useNow();
   const entries = useMemo(() => (value ?? []).filter(({ FromMs }) => FromMs <= nowMs), [value, nowMs]);
-  return { entries, error: missing({ error, value }) };
+  return { entries, error: errorIfNoValue({ error, value }) };
 }
 
 /** Rows for the overview's list of causes. */

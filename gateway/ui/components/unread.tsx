@@ -7,12 +7,15 @@ import { type ApiError, explain } from '../api.ts';
 import type { Live } from '../live/live.ts';
 
 /** A watch's error, if it has no value to show. The banner reports a value that is outdated. */
-export function missing({ error, value }: Pick<Live<unknown>, 'error' | 'value'>): ApiError | undefined {
+export function errorIfNoValue({
+  error,
+  value,
+}: Pick<Live<unknown>, 'error' | 'value'>): ApiError | undefined {
   return value === undefined ? error : undefined;
 }
 
 /** For data that means nothing in a cluster that lacks it. */
-export function unlessAbsent(error: ApiError | undefined): ApiError | undefined {
+export function errorUnlessUnsupported(error: ApiError | undefined): ApiError | undefined {
   return absenceOf(error) === undefined ? error : undefined;
 }
 
@@ -23,7 +26,7 @@ export const IsAbsenceStated = createContext(false);
 export function Unread({ of }: { of: Readonly<Record<string, ApiError | undefined>> }) {
   const isStated = useContext(IsAbsenceStated);
   const failed = Object.entries(of).flatMap(([name, error]) =>
-    error && !(isStated && absenceOf(error) !== undefined) ? { name, end: endOf(error) } : [],
+    error && !(isStated && absenceOf(error) !== undefined) ? { name, end: sentenceEndFor(error) } : [],
   );
   const sentences = [...Map.groupBy(failed, ({ end }) => end)].map(([end, group]) =>
     capitalized(new Intl.ListFormat('en-GB').format(group.map(({ name }) => name)) + end),
@@ -32,14 +35,14 @@ export function Unread({ of }: { of: Readonly<Record<string, ApiError | undefine
 }
 
 export function unreadText(name: string, error: ApiError): string {
-  return capitalized(name + endOf(error));
+  return capitalized(name + sentenceEndFor(error));
 }
 
 export function capitalized(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-function endOf(error: ApiError): string {
+function sentenceEndFor(error: ApiError): string {
   const absence = absenceOf(error);
   if (absence !== undefined) return `: ${absence}.`;
   const { title } = explain(error);

@@ -10,7 +10,7 @@ import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { checkStatus, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { pluralize, type Status, timeOf } from '../format.ts';
 import { kvParts } from '../kv/kv-key.ts';
 import { type Scope, useLive, useScope } from '../scope.ts';
@@ -25,7 +25,7 @@ export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
   const { dc, href } = useScope();
   const live = useLive({ path: '/v1/history', query: { dc, ...of, limit: RECENT_LIMIT } }, readChanges);
   const changes = live.value ?? [];
-  if (changes.length === 0) return <Unread of={{ 'recent changes': missing(live) }} />;
+  if (changes.length === 0) return <Unread of={{ 'recent changes': errorIfNoValue(live) }} />;
   return (
     <>
       <h2>Recent changes</h2>

@@ -11,7 +11,7 @@ import { OutageCauses } from '../catalog/outages.tsx';
 import { UnknownHealthRows, useUnknownHealth } from '../catalog/unknown-health.tsx';
 import { Since, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import { IsAbsenceStated, missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, IsAbsenceStated, Unread } from '../components/unread.tsx';
 import { type Cause, instanceKeyOf, isDown, outagesOf, servicesOn } from '../diagnosis/causes.ts';
 import { onsetOf } from '../diagnosis/preceding.ts';
 import { selectionFragment } from '../diagnosis/selection.tsx';
@@ -42,7 +42,7 @@ export function Causes(props: CausesProps) {
       <Unread
         of={{
           'removed services': props.outagesError,
-          'suspect nodes': missing(suspects),
+          'suspect nodes': errorIfNoValue(suspects),
           'outdated statuses': error,
         }}
       />

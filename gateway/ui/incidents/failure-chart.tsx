@@ -3,7 +3,7 @@
 import { useRef } from 'preact/hooks';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import type { CallApi } from '../api.ts';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { NO_ANCHOR, splitRollouts } from '../diagnosis/preceding.ts';
 import { describeFields } from '../diagnosis/rollouts.ts';
 import { numbers, pluralize, timeOf } from '../format.ts';
@@ -78,7 +78,7 @@ function Chart({ current }: { current: CurrentFailures }) {
   );
   const notes = [
     series?.problem ?? (widthMs < rangeMs && `no data before ${timeOf(knownMs, endMs)}`),
-    !series?.problem && missing(history) && 'the changes could not be read',
+    !series?.problem && errorIfNoValue(history) && 'the changes could not be read',
     changes.length === HISTORY_LIMIT && `no marks before ${timeOf(changes.at(-1)?.Time ?? '', endMs)}`,
   ];
   return (

@@ -12,7 +12,7 @@ import type { Query } from '../../../shared/client/transport.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { AbsenceError, ApiError, type ApiResponse, parseJson } from '../api.ts';
-import { unlessAbsent } from '../components/unread.tsx';
+import { errorUnlessUnsupported } from '../components/unread.tsx';
 import type { Live } from '../live/live.ts';
 import { useLive, useScope } from '../scope.ts';
 
@@ -61,7 +61,7 @@ export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
   useEffect(() => {
     if (local.value !== undefined) local.refresh();
   }, [local, onAgents]);
-  const error = catalog.error ?? unlessAbsent(local.error);
+  const error = catalog.error ?? errorUnlessUnsupported(local.error);
   const refresh = (): void => {
     catalog.refresh();
     local.refresh();

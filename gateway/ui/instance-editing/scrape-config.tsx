@@ -5,7 +5,7 @@ import { useHasAcls } from '../acl/acl.ts';
 import { parseJson } from '../api.ts';
 import { Copy } from '../components/copy.tsx';
 import { PageHead } from '../components/parts.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { record } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 import { SelectField, TextField } from './fields.tsx';
@@ -42,7 +42,7 @@ export function ScrapeConfigPage() {
   return (
     <>
       <PageHead title="Scrape configuration" />
-      <Unread of={{ services: missing(services) }} />
+      <Unread of={{ services: errorIfNoValue(services) }} />
       <form class="card instance-form" onSubmit={(event) => event.preventDefault()}>
         <div class="field-row">
           <SelectField

@@ -7,7 +7,7 @@ import { IfAllowed, writing, writingTree } from '../acl/permissions.tsx';
 import { parseJson } from '../api.ts';
 import { Dialog } from '../components/dialogs.tsx';
 import { Difference } from '../components/difference.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { pluralize } from '../format.ts';
 import type { Live } from '../live/live.ts';
@@ -180,7 +180,7 @@ export function DeletedKeys({ folder }: { folder: string }) {
   const request = { path: `/v1/kv-deleted/${keyPath(folder)}`, query: { dc } };
   const live = useLive(request, (response) => stringList(parseJson(response)));
   const keys = live.value ?? [];
-  if (keys.length === 0) return <Unread of={{ 'deleted keys': missing(live) }} />;
+  if (keys.length === 0) return <Unread of={{ 'deleted keys': errorIfNoValue(live) }} />;
   return (
     <section class="versions" aria-labelledby="deleted-title">
       <h2 id="deleted-title">Deleted keys that can be restored</h2>

@@ -70,7 +70,7 @@ export class Support {
       });
       if (response.isFound) return response;
       await throwIfAbsent(404, response.text);
-      if (needed.mayMiss) return response;
+      if (needed.reportsMissingObjects) return response;
       throw new ApiError(404, response.text);
     };
   }

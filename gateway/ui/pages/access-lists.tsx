@@ -7,7 +7,7 @@ import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, EmptyState, Loaded } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { useLive, useScope } from '../scope.ts';
 
 export function Tokens() {
@@ -119,7 +119,7 @@ export function Holders({ of, id }: { of: 'policy' | 'role'; id: string }) {
         <>
           <h2>{found.length === 0 ? `No token links directly to this ${of}` : 'Linked tokens'}</h2>
           {found.length > 0 && <TokenTable tokens={found} />}
-          {of === 'policy' && <Unread of={{ 'linked roles': missing(roles) }} />}
+          {of === 'policy' && <Unread of={{ 'linked roles': errorIfNoValue(roles) }} />}
           {roles.value !== undefined && roles.value.length > 0 && (
             <>
               <h2>Linked roles</h2>

@@ -15,7 +15,7 @@ import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, Loaded, PageHead, StatusIcon } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { capitalized, missing, Unread, unlessAbsent } from '../components/unread.tsx';
+import { capitalized, errorIfNoValue, errorUnlessUnsupported, Unread } from '../components/unread.tsx';
 import { hostPort, numbers, span } from '../format.ts';
 import { useLive, useScope } from '../scope.ts';
 import { GatewayConditions } from './cluster-gateways.tsx';
@@ -211,7 +211,7 @@ function Members({ leader }: { leader: string }) {
                   items={found}
                   keyOf={({ name, address, port }) => `${name} ${address} ${port}`}
                 />
-                <Unread of={{ 'the Proconsul versions': unlessAbsent(missing(pool)) }} />
+                <Unread of={{ 'the Proconsul versions': errorUnlessUnsupported(errorIfNoValue(pool)) }} />
                 <Certificates />
               </>
             )}

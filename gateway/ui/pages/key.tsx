@@ -11,7 +11,7 @@ import { Copy } from '../components/copy.tsx';
 import { Difference } from '../components/difference.tsx';
 import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { byteSize, shellQuote } from '../format.ts';
 import { readChanges } from '../history/history.ts';
@@ -116,7 +116,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
       {live.value !== undefined && live.value !== MISSING_KEY && versions?.Enabled === false && (
         <EnableVersioning name={name} onEnabled={refreshVersions} />
       )}
-      {live.value !== undefined && <Unread of={{ 'previous versions': missing(previous) }} />}
+      {live.value !== undefined && <Unread of={{ 'previous versions': errorIfNoValue(previous) }} />}
       {live.value !== undefined && versions?.Enabled && (
         <Versions name={name} current={live.value} versions={versions.Versions} />
       )}

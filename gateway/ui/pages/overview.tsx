@@ -8,7 +8,7 @@ import { useConditions } from '../cluster/conditions.ts';
 import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon, Until } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import { IsAbsenceStated, missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, IsAbsenceStated, Unread } from '../components/unread.tsx';
 import {
   type Cause,
   causesOf,
@@ -93,7 +93,7 @@ function Servers() {
     peers && pluralize(peers.length, 'server'),
     leader && `leader ${leader.node}`,
     tolerated.value !== undefined && `failure tolerance ${tolerated.value}`,
-    (missing(raft) ?? missing(tolerated)) && 'server health could not be read',
+    (errorIfNoValue(raft) ?? errorIfNoValue(tolerated)) && 'server health could not be read',
   ];
   return (
     <p class="actions quiet servers">

@@ -10,7 +10,7 @@ import { Mistakes } from '../catalog/mistakes.tsx';
 import { InUseNote, RemovalNote, useOutages } from '../catalog/outages.tsx';
 import { Copy } from '../components/copy.tsx';
 import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../components/parts.tsx';
-import { missing, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { byName, pluralize, shellQuote } from '../format.ts';
 import { LastChanges } from '../history/changes.tsx';
@@ -81,8 +81,8 @@ export function Service({ parts: [name = ''] }: PageProps) {
               floating={floating}
               mistaken={definitions.filter((each) => each.Mistakes)}
               unread={{
-                sidecars: missing(mesh),
-                'registration warnings': missing(registered),
+                sidecars: errorIfNoValue(mesh),
+                'registration warnings': errorIfNoValue(registered),
                 'sync status': syncAbsence,
               }}
             />
@@ -90,7 +90,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
         }}
       </Loaded>
       {instances.value?.length === 0 && (
-        <Unread of={{ 'removed instances': outagesError, sidecars: missing(mesh) }} />
+        <Unread of={{ 'removed instances': outagesError, sidecars: errorIfNoValue(mesh) }} />
       )}
       {instances.value?.length === 0 && <LastChanges of={{ service: name }} />}
       {instances.value?.length === 0 && !mesh.value?.length && <Consumers service={name} />}

@@ -9,7 +9,7 @@ import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { missing, Unread, unreadText } from '../components/unread.tsx';
+import { errorIfNoValue, Unread, unreadText } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { pluralize, seconds } from '../format.ts';
 import { readChanges } from '../history/history.ts';
@@ -82,7 +82,7 @@ export function Sessions() {
                         items={shown}
                         keyOf={({ id }) => id}
                       />
-                      <Unread of={{ locks: locks.error, ages: missing(changes) }} />
+                      <Unread of={{ locks: locks.error, ages: errorIfNoValue(changes) }} />
                       {shown.length === 1 && shown.map((row) => <Details key={row.id} session={row} />)}
                     </>
                   )}

@@ -7,7 +7,7 @@ import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import { useHasAcls } from '../acl/acl.ts';
 import { parseJson } from '../api.ts';
 import { bestMatches } from '../components/filter.ts';
-import { missing, Unread, unlessAbsent } from '../components/unread.tsx';
+import { errorIfNoValue, errorUnlessUnsupported, Unread } from '../components/unread.tsx';
 import { hostPort } from '../format.ts';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { keyPath, keyProblem, kvParts } from '../kv/kv-key.ts';
@@ -119,12 +119,12 @@ function Found({ typed, pages, leave }: FoundProps) {
   );
   const isTooLarge = keys.error?.status === 413;
   const unread = {
-    services: missing(services),
-    nodes: missing(nodes),
-    'instance addresses': missing(instances),
-    keys: isTooLarge ? undefined : missing(keys),
+    services: errorIfNoValue(services),
+    nodes: errorIfNoValue(nodes),
+    'instance addresses': errorIfNoValue(instances),
+    keys: isTooLarge ? undefined : errorIfNoValue(keys),
   };
-  const nothing = Object.values(unread).some(unlessAbsent)
+  const nothing = Object.values(unread).some(errorUnlessUnsupported)
     ? 'No results in what could be read.'
     : 'No results.';
   return (

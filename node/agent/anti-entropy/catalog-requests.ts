@@ -197,7 +197,7 @@ export class CatalogRequests {
   }
 
   async #call<T>(token: string, send: (call: CallOptions) => Promise<T>): Promise<T> {
-    const call = withTimeout(this.#options.env.clock, this.#options.node().datacenter, token);
+    const call = timedCall(this.#options.env.clock, this.#options.node().datacenter, token);
     try {
       return await send(call.options);
     } finally {
@@ -293,7 +293,7 @@ function ignoreDenial(error: unknown): void {
   if (!isDenied(error)) throw error;
 }
 
-function withTimeout(
+function timedCall(
   clock: Clock,
   datacenter: string,
   token: string,

@@ -9,6 +9,16 @@ export const REQUIREMENTS: Readonly<Partial<Record<keyof typeof OPERATIONS, Requ
     Object.entries(OPERATIONS).flatMap(([name, { method, origin, otherwise, route }]) =>
       origin === undefined
         ? []
-        : [[name, { method, route, ...origin, ...(otherwise?.[404] !== undefined && { mayMiss: true }) }]],
+        : [
+            [
+              name,
+              {
+                method,
+                route,
+                ...origin,
+                ...(otherwise?.[404] !== undefined && { reportsMissingObjects: true }),
+              },
+            ],
+          ],
     ),
   );

@@ -35,7 +35,7 @@ export interface Requirement extends Origin {
   readonly method: string;
   readonly route: string;
   /** A cluster that has the operation also responds with 404, for a missing object. */
-  readonly mayMiss?: true;
+  readonly reportsMissingObjects?: true;
 }
 
 export interface ProbeResponse {
@@ -115,7 +115,7 @@ export function absenceIn(
   if (!suggestsAbsence(status, text)) return undefined;
   // A missing object, or a proxy: it sent a page, or hides an operation that every release has.
   const hasOtherReading =
-    status === 404 && (needed.mayMiss || text.startsWith('<') || needed.level === BASE_LEVEL);
+    status === 404 && (needed.reportsMissingObjects || text.startsWith('<') || needed.level === BASE_LEVEL);
   return hasOtherReading && !lacks(backend, needed) ? undefined : absenceText(backend, needed);
 }
 

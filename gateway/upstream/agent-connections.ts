@@ -6,7 +6,7 @@ import { KEEPALIVE_TIMEOUT_MS, Keepalive } from '../../shared/wire/keepalive.ts'
 import { TRIPS_PER_HANDSHAKE } from './connect-times.ts';
 import { PING } from './transport.ts';
 
-export interface AgentPoolsOptions {
+export interface AgentConnectionsOptions {
   /** Connections per agent for short requests, ≥ 1. */
   readonly maxConnections: number;
   /** Connections per agent for blocking queries and streams, ≥ 1. */
@@ -37,7 +37,7 @@ const REFUSALS: readonly unknown[] = ['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOC
  * HTTP/1.1 cannot ping a connection that waits for a response. Pings therefore use a connection of their own, which shares
  * the fate of the others when a link, a firewall or the agent's host fails.
  */
-export class AgentPools {
+export class AgentConnections {
   readonly short: Pool;
   /** A separate pool, so that blocking queries cannot starve short requests. */
   readonly waits: Pool;
@@ -48,7 +48,7 @@ export class AgentPools {
   #isClosed = false;
 
   /** @param closed called once, when the connections are dead, unused or destroyed */
-  constructor(baseUrl: string, options: AgentPoolsOptions, closed: () => void) {
+  constructor(baseUrl: string, options: AgentConnectionsOptions, closed: () => void) {
     const connect: buildConnector.connector = (target, callback) =>
       options.connect(target, (...result) => {
         result[1]?.setKeepAlive(true, ...TCP_KEEPALIVE);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { limitHandshakes } from './agent-pools.ts';
+import { limitHandshakes } from './agent-connections.ts';
 
 function connectMany(count: number) {
   const inProgress: ((error: Error | null, socket: unknown) => void)[] = [];
