@@ -240,11 +240,20 @@ describe('a response', () => {
     expect(waiting.seen).toContain('late');
   });
 
-  test('is serialized once when shared, and again when it differs', async () => {
-    const shared = { status: 200, headers: ['A', '1'], body: Buffer.from('shared') };
+  test('has its headers serialized once when shared, and again when they differ', async () => {
+    let serializations = 0;
+    const value = {
+      length: 1,
+      charCodeAt() {
+        serializations++;
+        return '1'.charCodeAt(0);
+      },
+    };
+    const shared = { status: 200, headers: ['A', value], body: Buffer.from('shared') };
     respondWith(shared);
     const many = Array.from({ length: 5 }, () => new Client().send(get('/v1/a')));
     for (const client of many) await client.waitForText('shared');
+    expect([serializations, many.every(({ seen }) => seen.includes('A: 1\r\n'))]).toEqual([1, true]);
     respondWith({ ...shared, headers: ['A', '2'] });
     const other = new Client().send(get('/v1/a'));
     await other.waitForText('A: 2');
