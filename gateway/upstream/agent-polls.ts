@@ -1,5 +1,6 @@
 /** Requests the pool's listing from agents, and records in the pool whether they responded. */
 
+import { resultWithin } from '../../shared/async/result-within.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -94,21 +95,13 @@ export function pollBriefly(
   open: PendingPolls,
 ): Promise<PoolListing | undefined> {
   const limitMs = HEDGE_AFTER_MS + options.roundTrips.allowanceMs(node);
-  return withTimeout(startPoll(node, options, open), limitMs, options.clock);
+  return resultWithin(options.clock, startPoll(node, options, open), limitMs, undefined);
 }
 
 function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
   const polled = pollAgent(node, options).finally(() => open.delete(node));
   open.set(node, polled);
   return polled;
-}
-
-/** @returns undefined on timeout */
-function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const limit = clock.setTimer(limitMs, () => resolve(undefined));
-    work.then(resolve, reject).finally(() => limit.cancel());
-  });
 }
 
 async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {

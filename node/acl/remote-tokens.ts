@@ -1,5 +1,6 @@
 /** Resolves tokens that remote servers store, revalidates them while in use, and applies `down_policy` in outages. */
 
+import { resultWithin } from '../../shared/async/result-within.ts';
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import { type ConsulError, toConsulError } from '../../shared/errors.ts';
@@ -211,7 +212,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     const waitMs = startMs + REVALIDATION_TIMEOUT_MS - nowMs;
     return sinceAttemptMs < REVALIDATE_MS || waitMs <= 0
       ? caller
-      : withTimeout(clock, result, waitMs, caller);
+      : resultWithin(clock, result, waitMs, caller);
   };
 }
 
@@ -226,7 +227,7 @@ export function createUnreplicatedTokens({
   log,
 }: RemoteTokensOptions): CallerResolver {
   return async (secret) => {
-    const token = await withTimeout(clock, fetchToken(secret), PRIMARY_TIMEOUT_MS, null).catch(
+    const token = await resultWithin(clock, fetchToken(secret), PRIMARY_TIMEOUT_MS, null).catch(
       (error: unknown) => {
         log.debug('Error resolving token', { error: toConsulError(error).message });
         return null;
@@ -240,11 +241,4 @@ export function createUnreplicatedTokens({
 /** Counts a failed or overdue blocking query as a failed revalidation, without postponing the next one. */
 function noteFailure(entry: CacheEntry | undefined): void {
   if (entry !== undefined) entry.failedMs ??= entry.fetchedMs;
-}
-
-function withTimeout<T>(clock: Clock, work: Promise<T>, timeoutMs: number, fallback: T): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.setTimer(timeoutMs, () => resolve(fallback));
-    void work.then(resolve, reject).finally(() => timer.cancel());
-  });
 }
