@@ -23,13 +23,12 @@ export interface ApiResponse {
 }
 
 /** A failed API request. `message` is the server's error text; `status` is 0 if there was no response. */
-export class ApiError extends Error {
+export class ApiError extends RequestError {
   override readonly name = 'ApiError';
-  readonly status: number;
 
   constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
+    super('', status, message);
+    this.message = message;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Detects a cluster that keeps tokens away from some members, whose announced roles and addresses prove nothing. */
 
-import { isConnectionLimit, RequestError, type Transport } from '../../shared/client/transport.ts';
+import { failedWith, type Transport } from '../../shared/client/transport.ts';
 import { DISCOVERY_HEADER } from '../../shared/model/gateway-status.ts';
 
 const TIMEOUT_MS = 5000;
@@ -20,7 +20,7 @@ export async function isPoolRestricted(
     return headers.get(DISCOVERY_HEADER) === 'false';
   } catch (error) {
     // Only gateways have this endpoint.
-    if (error instanceof RequestError && error.status !== 0 && !isConnectionLimit(error)) return false;
+    if (!failedWith(error, 'no-response', 'connection-limit', 'unknown')) return false;
     throw error;
   }
 }

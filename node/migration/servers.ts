@@ -1,12 +1,7 @@
 /** The importer's connection to a cluster, which moves to another server when the one in use fails. */
 
 import { withTimeout } from '../../shared/client/resource.ts';
-import {
-  isConnectionLimit,
-  type RawResponse,
-  RequestError,
-  type RequestInput,
-} from '../../shared/client/transport.ts';
+import { failedWith, type RawResponse, type RequestInput } from '../../shared/client/transport.ts';
 import { pause } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { type ApiClient, methodsOver, requestError } from '../cli-runtime/api-client.ts';
@@ -23,9 +18,6 @@ const DISCOVERY_INTERVAL_MS = 30_000;
 const REQUEST_TIMEOUT_MS = 120_000;
 /** A shorter outage may be a slow server, whose requests should be left to finish. */
 const MAX_OUTAGE_MS = 10_000;
-/** Errors with status 500 after which a write may still be applied, or succeeds on another server. */
-const NO_LEADER =
-  /No cluster leader|No known Consul servers|rpc error getting client|leadership lost|not the leader|\bEOF$/;
 
 /** What the importer knows about a cluster's servers. */
 export interface Membership {
@@ -252,8 +244,7 @@ export class Servers {
   }
 }
 
+/** After a leader change, a write may still be applied, or succeeds on another server. */
 function isUnavailable(error: unknown): boolean {
-  if (isConnectionLimit(error)) return true;
-  if (!(error instanceof RequestError)) return false;
-  return error.status === 0 || error.status > 501 || (error.status === 500 && NO_LEADER.test(error.reason));
+  return failedWith(error, 'no-response', 'connection-limit', 'no-leader', 'leader-change', 'unavailable');
 }

@@ -1,8 +1,8 @@
 /** Runs many independent writes with bounded concurrency. */
 
+import { failedWith } from '../client/transport.ts';
 import { type Clock, sleep } from '../env.ts';
-import { messageOf } from '../errors.ts';
-import { statusOf } from './registry.ts';
+import { ConsulError, messageOf } from '../errors.ts';
 
 export interface BulkOptions {
   readonly concurrency: number;
@@ -39,12 +39,12 @@ export async function writeAll<T>(
       outages = 0;
       onWritten();
     } catch (error) {
-      const status = statusOf(error);
-      if (status === 429 && retries < MAX_RATE_LIMIT_RETRIES) {
+      if (failedWith(error, 'rate-limit', 'connection-limit') && retries < MAX_RATE_LIMIT_RETRIES) {
         await sleep(clock, RATE_LIMIT_PAUSE_MS);
         return attempt(item, retries + 1);
       }
-      if (status === 0 || status === 429 || status >= 500) outages++;
+      // A `ConsulError` is a conflict that `write` has found itself.
+      if (!failedWith(error, 'refused') && !(error instanceof ConsulError)) outages++;
       failures.push({ item, reason: messageOf(error) });
     }
   };

@@ -2,7 +2,7 @@
 
 import { type Env, pause, type Timer } from '../env.ts';
 import { isTimeout, RegistryUnavailableError } from './errors.ts';
-import { isConnectionLimit, RequestError, type RequestInput, type Transport } from './transport.ts';
+import { classify, RequestError, type RequestInput, type Transport } from './transport.ts';
 
 /** One attempt to hold a request. */
 export interface Hold {
@@ -115,7 +115,7 @@ class CongestionTracker implements Congestion {
 
 /** A proxy or agent without a free connection closes the client's, or responds with an error. */
 export function isProxyFull(error: unknown): boolean {
-  if (isConnectionLimit(error)) return true;
+  if (classify(error) === 'connection-limit') return true;
   return error instanceof RegistryUnavailableError
     ? ['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].includes(Object(error.cause).code)
     : isProxyErrorPage(error);

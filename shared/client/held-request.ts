@@ -8,8 +8,7 @@ import { type Congestion, type Hold, isProxyErrorPage, isProxyFull } from './con
 import { UNPOOLED_FETCHES } from './node-fetch.ts';
 import { createBackoff } from './pacing.ts';
 import { abortable, withTimeout } from './resource.ts';
-import { RequestError } from './transport.ts';
-import { isRetryable } from './watch.ts';
+import { failedWith, RequestError } from './transport.ts';
 
 export interface HeldRequest {
   /** Ends the wait for the next attempt, because the instance has been registered again. */
@@ -143,7 +142,6 @@ export function holdRequest(
 
 /** Includes a full proxy and a rate limit, where retries would compete with heartbeats. */
 function isRefusal(error: unknown): boolean {
-  return (
-    !isRetryable(error) || isProxyErrorPage(error) || (error instanceof RequestError && error.status === 429)
-  );
+  const isRefused = failedWith(error, 'refused', 'rate-limit', 'connection-limit');
+  return (isRefused && error instanceof RequestError) || isProxyErrorPage(error);
 }

@@ -67,6 +67,19 @@ export class RequestError extends Error {
   }
 }
 
+/** What a failed request means. Callers decide from this what to do, each by its own policy. */
+export type Failure =
+  | 'no-response'
+  | 'connection-limit' // 429 at an agent's per-address limit. Agents up to 0.8.0 reset the connection instead.
+  | 'rate-limit' // Any other 429.
+  | 'refused' // Any other status below 500.
+  | 'no-leader' // 500 from an agent that is cut off from the leader.
+  | 'leader-change' // 500 after the leader, or the connection to it, was lost during the request.
+  | 'server-error' // Any other 500, which includes invalid requests.
+  | 'not-implemented' // 501.
+  | 'unavailable' // 502 and above.
+  | 'unknown'; // Not the error of a request.
+
 export interface TransportOptions {
   /** Base URLs without a trailing slash; at least one. */
   readonly addresses: readonly string[];
@@ -108,8 +121,6 @@ export interface Transport {
 /** With the server's jitter, this stays below the 300 s for which Node's `fetch` waits for headers. */
 const MAX_REQUEST_WAIT_MS = 240_000;
 const MAX_WAIT_MS = 600_000;
-/** The errors with status 500 of an agent that is cut off from the leader. */
-const NO_LEADER = /No cluster leader|No known Consul servers|rpc error getting client/;
 
 type ReadBody<T> = (response: Response) => Promise<T>;
 
@@ -154,21 +165,27 @@ export function createTransport(settings: TransportOptions): Transport {
   };
 }
 
-/** Whether an agent has refused the connection at its per-address limit. Agents up to 0.8.0 reset it instead. */
-export function isConnectionLimit(error: unknown): boolean {
-  if (error instanceof RegistryUnavailableError) return isConnectionLimit(error.cause);
-  return (
-    error instanceof RequestError &&
-    error.status === 429 &&
-    error.reason.startsWith(TOO_MANY_CONNECTIONS.trimEnd())
-  );
+export function classify(error: unknown): Failure {
+  if (error instanceof RegistryUnavailableError)
+    return classify(error.cause) === 'connection-limit' ? 'connection-limit' : 'no-response';
+  if (!(error instanceof RequestError)) return 'unknown';
+  const { status, reason } = error;
+  // Status 0 is a hidden redirect, except in the subclasses of the CLI and the UI.
+  if (status === 0 && error.constructor !== RequestError) return 'no-response';
+  if (status === 429)
+    return reason.startsWith(TOO_MANY_CONNECTIONS.trimEnd()) ? 'connection-limit' : 'rate-limit';
+  if (status < 500) return 'refused';
+  if (status > 500) return status === 501 ? 'not-implemented' : 'unavailable';
+  if (/No cluster leader|No known Consul servers|rpc error getting client/.test(reason)) return 'no-leader';
+  return /leadership lost|not the leader|\bEOF$/.test(reason) ? 'leader-change' : 'server-error';
+}
+
+export function failedWith(error: unknown, ...failures: Failure[]): boolean {
+  return failures.includes(classify(error));
 }
 
 function isUnavailable(error: unknown): boolean {
-  if (isConnectionLimit(error)) return true;
-  return error instanceof RequestError
-    ? error.status > 501 || (error.status === 500 && NO_LEADER.test(error.reason))
-    : error instanceof RegistryUnavailableError;
+  return failedWith(error, 'no-response', 'connection-limit', 'no-leader', 'unavailable');
 }
 
 async function readWhole(response: Response): Promise<RawResponse> {
@@ -207,7 +224,7 @@ export function exchange<T>(
       if (status === 200 || accept.includes(status)) return await readBody(response);
       const error = new RequestError(`${method} ${path}`, status, textOf((await readWhole(response)).bytes));
       // Programs expect the same error class as from older agents, which reset the connection.
-      if (isConnectionLimit(error) && response.headers.has(CONNECTION_LIMIT_HEADER)) throw error;
+      if (failedWith(error, 'connection-limit') && response.headers.has(CONNECTION_LIMIT_HEADER)) throw error;
       return error;
     } catch (error) {
       options.signal?.throwIfAborted();

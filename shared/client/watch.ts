@@ -4,7 +4,7 @@ import { blockingLoop } from '../async/blocking-loop.ts';
 import type { Env } from '../env.ts';
 import { renderJson } from '../formats/json.ts';
 import { type BackoffOptions, backoffOf, rateLimiter } from './pacing.ts';
-import { type Answer, type ReadOptions, RequestError } from './transport.ts';
+import { type Answer, classify, type ReadOptions, RequestError } from './transport.ts';
 
 export interface WatchOptions extends Omit<ReadOptions, 'index'> {
   /** Called before each retry. */
@@ -77,6 +77,5 @@ export class ConnectionError extends RequestError {}
 
 /** Whether a retry may succeed: after a connection failure, 429 or 5xx. */
 export function isRetryable(error: unknown): boolean {
-  if (!(error instanceof RequestError) || error instanceof ConnectionError) return true;
-  return error.status === 429 || error.status >= 500;
+  return classify(error) !== 'refused';
 }

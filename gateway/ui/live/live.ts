@@ -2,6 +2,7 @@
 
 import type { Backoff } from '../../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../../shared/async/blocking-loop.ts';
+import { classify } from '../../../shared/client/transport.ts';
 import { COUNTING_OFF } from '../../../shared/consumers/describe.ts';
 import { type Env, pause } from '../../../shared/env.ts';
 import {
@@ -171,6 +172,5 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
 
 /** Other errors mean that the token or the cluster has no such data, so the page is complete without it. */
 export function isTemporary(error: ApiError): boolean {
-  const { status } = error;
-  return status === 0 || status === 429 || (status >= 500 && !(error instanceof AbsenceError));
+  return classify(error) !== 'refused' && !(error instanceof AbsenceError);
 }

@@ -1,7 +1,7 @@
 /** Stops and starts a machine's agents, together with the units that depend on them. */
 
 import { existsSync } from 'node:fs';
-import { RequestError } from '../../../shared/client/transport.ts';
+import { classify } from '../../../shared/client/transport.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { isInUse } from '../../agent/data-dir-lock.ts';
 import type { TtlState } from '../../agent/local/persisted-form.ts';
@@ -153,8 +153,7 @@ const isMember = async ({ cluster }: Side, name: string) =>
   (await membersOf(cluster)).some(({ Name, Status }) => Name === name && Status === ALIVE);
 
 async function isListening({ agent }: Side): Promise<boolean> {
-  const error = await agent.get('/v1/agent/self').catch((failure: unknown) => failure);
-  return !(error instanceof RequestError && error.status === 0);
+  return (await agent.get('/v1/agent/self').catch(classify)) !== 'no-response';
 }
 
 async function shell({ io }: Limits, line: string, signal: AbortSignal): Promise<void> {

@@ -11,7 +11,8 @@ import {
   type Step,
 } from '../../../../shared/apply/plan.ts';
 import { registeredOf } from '../../../../shared/apply/registered.ts';
-import { type RegisteredInstance, readInstances, statusOf } from '../../../../shared/apply/registry.ts';
+import { type RegisteredInstance, readInstances } from '../../../../shared/apply/registry.ts';
+import { failedWith } from '../../../../shared/client/transport.ts';
 import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/http/id-paths.ts';
@@ -197,7 +198,7 @@ async function execute(
   const write = (step: ServiceStep): Promise<unknown> =>
     step.write(send).catch((error: unknown) => {
       // Without a definite response, the write may have been applied.
-      isInDoubt ||= statusOf(error) === 0 || statusOf(error) >= 500;
+      isInDoubt ||= !failedWith(error, 'refused', 'rate-limit', 'connection-limit');
       throw error;
     });
   // Removals come last and only after every other write, so a failed rename never loses the old entry.

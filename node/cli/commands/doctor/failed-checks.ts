@@ -1,6 +1,6 @@
 /** Tells a check that the cluster failed from one that the token or an older release rules out. */
 
-import { RequestError } from '../../../../shared/client/transport.ts';
+import { failedWith } from '../../../../shared/client/transport.ts';
 import { isEndpointUnsupported } from '../../../../shared/model/api/support.ts';
 import type { ClusterFacts } from './facts.ts';
 import type { FindingKind } from './finding.ts';
@@ -16,6 +16,5 @@ export const CHECK_FAILED: FindingKind = {
 };
 
 export function isClusterFailure(error: unknown): boolean {
-  if (!(error instanceof RequestError)) return false;
-  return (error.status === 0 || error.status === 429 || error.status >= 500) && !isEndpointUnsupported(error);
+  return !failedWith(error, 'refused', 'unknown') && !isEndpointUnsupported(error);
 }

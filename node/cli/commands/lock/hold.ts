@@ -6,12 +6,7 @@
 import type { Backoff } from '../../../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../../../shared/async/blocking-loop.ts';
 import { prefixPath, readEntries } from '../../../../shared/client/kv.ts';
-import {
-  type Answer,
-  isConnectionLimit,
-  type ReadOptions,
-  RequestError,
-} from '../../../../shared/client/transport.ts';
+import { type Answer, failedWith, type ReadOptions } from '../../../../shared/client/transport.ts';
 import { pause } from '../../../../shared/env.ts';
 import { withErrorPrefix } from '../../../../shared/errors.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
@@ -58,6 +53,7 @@ const WAIT_MS = 15_000;
 /** The end of a lock-delay does not wake blocking queries, so acquisition polls at this interval. */
 const LOCK_DELAY_RETRY_MS = 5000;
 const MONITOR_BACKOFF: Backoff = { initialMs: 1000, maxMs: 1000 };
+const RETRIED = ['no-response', 'connection-limit', 'no-leader', 'leader-change', 'server-error'] as const;
 
 /** @returns undefined on interrupt or timeout. @throws Error */
 export async function acquireLock(
@@ -111,10 +107,7 @@ export async function acquireLock(
           return { index: index < sentIndex ? undefined : index };
         },
         onFailure(error, _delayMs, failures) {
-          const isTransient =
-            isConnectionLimit(error) ||
-            (error instanceof RequestError && (error.status === 0 || error.status === 500));
-          if (!isTransient || failures > options.monitorRetries) lost.abort();
+          if (!failedWith(error, ...RETRIED) || failures > options.monitorRetries) lost.abort();
         },
       },
     );
