@@ -25,6 +25,8 @@ describe('with several addresses', () => {
     ['GET', { hangs: true }, 'ab b'],
     ['GET', { status: 503 }, 'ab b'],
     ['GET', { status: 500, body: 'No cluster leader' }, 'ab b'],
+    ['GET', { status: 500, body: 'Raft leader not found in server lookup mapping' }, 'ab b'],
+    ['PUT', { status: 500, body: 'Raft leader not found in server lookup mapping' }, 'a b'],
     ['GET', { status: 500, body: 'invalid filter' }, 'a a'],
     ['GET', { status: 403 }, 'a a'],
     ['GET', { status: 429, body: TOO_MANY_CONNECTIONS }, 'ab b'],

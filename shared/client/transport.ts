@@ -121,6 +121,7 @@ export interface Transport {
 /** With the server's jitter, this stays below the 300 s for which Node's `fetch` waits for headers. */
 const MAX_REQUEST_WAIT_MS = 240_000;
 const MAX_WAIT_MS = 600_000;
+const NO_LEADER = /No cluster leader|No known Consul servers|rpc error getting client|Raft leader not found/;
 
 type ReadBody<T> = (response: Response) => Promise<T>;
 
@@ -176,7 +177,7 @@ export function classify(error: unknown): Failure {
     return reason.startsWith(TOO_MANY_CONNECTIONS.trimEnd()) ? 'connection-limit' : 'rate-limit';
   if (status < 500) return 'refused';
   if (status > 500) return status === 501 ? 'not-implemented' : 'unavailable';
-  if (/No cluster leader|No known Consul servers|rpc error getting client/.test(reason)) return 'no-leader';
+  if (NO_LEADER.test(reason)) return 'no-leader';
   return /leadership lost|not the leader|\bEOF$/.test(reason) ? 'leader-change' : 'server-error';
 }
 

@@ -139,7 +139,7 @@ test("the library's failover", async () => {
   expect(await tableOf(verdictOf, LIBRARY_OTHERS)).toMatchInlineSnapshot(`
     [
       "throws: 301 400 401 403 404 409 413 429 500 501 bug deadline hidden-redirect foreign-403 foreign-503",
-      "next address: 429(limit) 500(no-leader forwarded no-servers unreached quoting-page) 502 503 504 505 524 refused reset timeout marked-limit",
+      "next address: 429(limit) 500(no-leader forwarded no-servers unreached unmapped quoting-page) 502 503 504 505 524 refused reset timeout marked-limit",
     ]
   `);
 });
@@ -243,7 +243,7 @@ test("the migration's reads", async () => {
   expect(await tableOf(verdictOf)).toMatchInlineSnapshot(`
     [
       "throws: 301 400 401 403 404 409 413 429 500 501 bug deadline",
-      "checks the servers: 429(limit) 500(no-leader forwarded no-servers unreached lost not-leader eof quoting-page) 502 503 504 505 524 refused reset timeout marked-limit",
+      "checks the servers: 429(limit) 500(no-leader forwarded no-servers unreached unmapped lost not-leader eof quoting-page) 502 503 504 505 524 refused reset timeout marked-limit",
     ]
   `);
 });
