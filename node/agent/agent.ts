@@ -16,6 +16,8 @@ import { secureNetwork } from '../rpc/secure-network.ts';
 import {
   DRAIN_TAG,
   ISOLATED_TAG,
+  isServerMember,
+  namesBelowLevel,
   ORPHANS_TAG,
   SYNC_REFUSED_TAG,
   SYNC_STALLED_TAG,
@@ -410,6 +412,7 @@ export function createLocal(
     defaultToken: () => tokens.default,
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
+    serversBelow: (level) => namesBelowLevel(pools.lan.members().filter(isServerMember), level),
     createProbe: options.createProbe,
     createConnection: options.createConnection,
     manifest: options.manifest,

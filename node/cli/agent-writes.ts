@@ -22,7 +22,7 @@ export type AgentWrite = (
 
 const NODE_HEADER = 'X-Proconsul-Node';
 /** The failures that can come with a warning. */
-const EXPLAINED = [404, 500];
+const EXPLAINED = [400, 404, 500];
 
 /**
  * @param node the value of `-node`

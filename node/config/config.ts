@@ -4,7 +4,8 @@ import { statSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { metadataProblem } from '../../shared/catalog/metadata.ts';
+import { ANY_KEY, keyRefusalIn, NO_KEY } from '../../shared/catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../../shared/catalog/metadata.ts';
 import { weightsProblem } from '../../shared/catalog/weights.ts';
 import { listErrors, messageOf } from '../../shared/errors.ts';
 import { formatDurationMs } from '../../shared/formats/durations.ts';
@@ -106,7 +107,7 @@ function settingsFrom(tree: Tree, isDev: boolean, host: HostFacts): Settings {
     onBadDuration: (key, text) => problems.push([key, text]),
   });
   for (const [i, service] of settings.services.entries()) {
-    const problem = serviceProblem(service);
+    const problem = serviceProblem(service, settings.extendedMetaKeys);
     if (problem !== undefined) problems.push([`services[${i}]`, problem]);
   }
   if (problems.length > 0)
@@ -118,9 +119,13 @@ function settingsFrom(tree: Tree, isDev: boolean, host: HostFacts): Settings {
 }
 
 /** Validates a service from a config file with Consul's messages. Other rules are checked at registration. */
-function serviceProblem({ Name: name, Meta, Weights }: ServiceDefinition): string | undefined {
-  const ofMeta = metadataProblem(Meta ?? {});
-  if (ofMeta !== undefined) return `invalid meta for service ${name}: ${ofMeta}`;
+function serviceProblem(
+  { Name: name, Meta, Weights }: ServiceDefinition,
+  extendedMetaKeys: boolean,
+): string | undefined {
+  const ofMeta = instanceMetaProblem(Meta ?? {}, extendedMetaKeys ? ANY_KEY : NO_KEY);
+  if (ofMeta !== undefined)
+    return `invalid meta for service ${name}: ${ofMeta}${keyRefusalIn(ofMeta) ? ' (extended_meta_keys allows ".", "/" and ":")' : ''}`;
   const ofWeights = weightsProblem(Weights);
   return ofWeights === undefined ? undefined : `Invalid weight definition for service ${name}: ${ofWeights}`;
 }

@@ -378,6 +378,10 @@ export const SETTINGS = struct('', {
     'After a detected crash, an unexpired TTL check regains its status as soon as the port accepts connections, without a heartbeat.',
     { default: false, self: 'ResumeTTLOnListen' },
   ),
+  extendedMetaKeys: bool(
+    "Allows `.`, `/` and `:` in a service's Meta keys. An agent's value applies to its own services, and the leader's to all others.",
+    { default: false },
+  ),
   floatingHosts: stringList(
     "The node names of the only agents, servers included, that may run floating services. The leader's value applies. Empty allows all.",
     { self: 'FloatingHosts' },

@@ -31,6 +31,8 @@ export interface PoolAgent {
   /** Present while the agent takes no floating services. */
   readonly isDraining?: boolean;
   readonly address?: string;
+  /** Present if the agent has `extended_meta_keys`. */
+  readonly allowsMetaKeys?: boolean;
   /** Present if the agent has `enable_script_checks`. */
   readonly runsScripts?: boolean;
   /** The ID of the agent's cluster, once it has one. */

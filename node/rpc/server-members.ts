@@ -32,10 +32,27 @@ export const DRAIN_TAG = 'pc_drain';
 export const ISOLATED_TAG = 'pc_isolated';
 /** Present if the agent runs script checks that were registered through the API. */
 export const SCRIPTS_TAG = 'pc_scripts';
+/** Present if the agent has `extended_meta_keys`. */
+export const META_KEYS_TAG = 'pc_meta';
 
 /** The protocol level of any member, server or client. */
 export function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {
   return isInteger(tags[LEVEL_TAG]) ? Number(tags[LEVEL_TAG]) : BASE_LEVEL;
+}
+
+/** The members that lack a protocol level. A failed one counts, because it may return. */
+export function namesBelowLevel(
+  members: readonly Pick<PoolMember, 'name' | 'status' | 'tags'>[],
+  level: number,
+): string[] {
+  return members
+    .filter((member) => member.status !== 'left' && memberLevel(member) < level)
+    .map(({ name }) => name)
+    .sort();
+}
+
+export function isServerMember({ tags }: Pick<PoolMember, 'tags'>): boolean {
+  return tags.role === 'consul';
 }
 
 /** Whether gateways can reach the member's API. */

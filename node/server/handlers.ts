@@ -1,6 +1,7 @@
 /** The endpoint handler interfaces, which separate state access from forwarding, blocking and rendering. */
 
 import type { Env } from '../../shared/env.ts';
+import type { GossipMember } from '../gossip/types.ts';
 import type { LazyList } from '../lib/lazy-list.ts';
 import type { Steps } from '../lib/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
@@ -18,6 +19,9 @@ export interface HandlerContext extends HostRestriction {
   readonly nodeName: string;
   /** Milliseconds, default 10 s. */
   readonly sessionTtlMinMs: number;
+  readonly extendedMetaKeys?: boolean;
+  /** The LAN's members, in any status. */
+  readonly members?: () => readonly GossipMember[];
   /** An agent's protocol level, or undefined if it is no member. */
   readonly levelOf?: (node: string) => number | undefined;
 }

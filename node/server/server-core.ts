@@ -187,6 +187,8 @@ export class ServerCore {
         sessionTtlMinMs,
         clockGuard,
         floatingHosts: options.floatingHosts,
+        extendedMetaKeys: options.extendedMetaKeys,
+        members: () => lan.members(),
         levelOf(node) {
           const member = lan.members().find(({ name }) => name.toLowerCase() === node.toLowerCase());
           return member && memberLevel(member);

@@ -19,6 +19,8 @@ export interface Change {
   readonly isEdit?: boolean;
   /** A removal that may result from a failure, as with `DeregisterCriticalServiceAfter`. */
   readonly mayBeAutomatic?: boolean;
+  /** Services may gain extended Meta keys. Otherwise they only keep those that they have. */
+  readonly admitsMetaKeys?: boolean | undefined;
   /** A lock is being taken or released, or its session has ended. */
   readonly isLockOperation?: boolean;
 }

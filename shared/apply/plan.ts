@@ -16,6 +16,7 @@ import { unmanagedReason } from '../instances/unmanaged.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
+import { type KeyPolicy, newKeys, refusedKey } from './key-policy.ts';
 import {
   deregister,
   idKey,
@@ -46,6 +47,8 @@ export interface ServiceStep extends Step {
   readonly before?: RegisteredInstance | undefined;
   /** The service name that it registers. */
   readonly service?: string;
+  /** It adds an extended Meta key. One such step is written before all others, because not every refusal is predictable. */
+  readonly addsKey?: true;
   readonly write: (send: Send) => Promise<unknown>;
 }
 
@@ -69,6 +72,7 @@ export interface PlanOptions {
   readonly takeOver?: boolean;
   /** Confirms that floating services without an address are intended. */
   readonly allowsAgentAddress?: boolean;
+  readonly keyPolicy?: KeyPolicy | undefined;
   /** Further validation of a definition that is about to be written. Returns the problem. */
   readonly validate?: (definition: ServiceDefinition) => string | undefined;
 }
@@ -98,6 +102,9 @@ export function planServices(
     const present =
       registered.get(key)?.find(({ Source }) => Source === 'floating') ?? registered.get(key)?.[0];
     const cells = 'row' in input ? rowProblems(input.row, present?.Definition, input.needsAddress) : [];
+    const refused =
+      'row' in input && refusedKey(options.keyPolicy, { Name: '', Meta: input.row.meta }, present);
+    if (refused) cells.push({ column: `meta.${refused.key}`, message: refused.reason });
     problems.push(...cells.map(({ column, message }) => `${location}, column ${column}: ${message}`));
     if (cells.length > 0 || first !== undefined) continue;
     const described = wantedDefinition(input, present?.Definition);
@@ -257,6 +264,8 @@ function planService(
   if (action === 'conflict') return conflictText(name, owner);
   if (options.owner === '' && owner !== '') details.push(`the next apply of owner ${owner} reverts this`);
   const definition = withOwner(wanted, options.owner || owner);
+  const refused = refusedKey(options.keyPolicy, definition, present);
+  if (refused) return `Couldn't load metadata pair ('${refused.key}'): ${refused.reason}`;
   const problem =
     // The API's message quotes the Meta value, which may be a secret.
     definitionProblem(definition)?.replace(/', '.*'\): /s, "'): ") ??
@@ -269,6 +278,7 @@ function planService(
       details,
       before: present,
       service: definition.Name,
+      ...(newKeys(definition, present).length > 0 && { addsKey: true }),
       write: (send) => register(send, definition, present),
     }
   );

@@ -1,6 +1,7 @@
 /** The lazy-loaded chunk of the web UI's import page: the file parsers and the planner. */
 
 import { FLAGS_HINT, mergeInputs } from './input.ts';
+import type { KeyPolicy } from './key-policy.ts';
 import { type Plan, planServices, type ServiceStep } from './plan.ts';
 import { type ParsedFile, parseFiles } from './readers.ts';
 import { registeredOf } from './registered.ts';
@@ -24,13 +25,14 @@ export function previewOf(
   files: readonly ParsedFile[],
   options: readonly TableOptions[],
   instances: readonly RegisteredInstance[],
+  keyPolicy?: KeyPolicy,
 ): Preview {
   // The page edits the instances of every owner.
   const registered = registeredOf(instances.map(({ Definition }) => Definition));
   const optionsAt = (at: number): TableOptions => ({ ...options[at], registered });
   const layouts = files.map(({ table }, at) => table && registeredReading(table, optionsAt(at)).layout);
   const input = mergeInputs(files.map((file, at) => file.read(optionsAt(at))));
-  const planned = planServices(input.services, instances, { owner: '' });
+  const planned = planServices(input.services, instances, { owner: '', keyPolicy });
   const problems = [
     ...withoutFlags(input.problems),
     ...input.keys.slice(0, 1).map(({ location }) => `${location}: import keys with "proconsul apply"`),

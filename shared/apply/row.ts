@@ -1,5 +1,6 @@
 /** The flat view of a service that a CSV row and the UI's form share. */
 
+import { ANY_KEY } from '../catalog/meta-keys.ts';
 import { metadataProblem } from '../catalog/metadata.ts';
 import { defaultPort, MAX_PORT } from '../catalog/service-ports.ts';
 import { formatDurationNs, parseDurationNs } from '../formats/durations.ts';
@@ -87,7 +88,7 @@ export function rowProblems(row: Row, base?: ServiceDefinition, needsAddress = f
       problems.push({ column, message: `${quoted(cell)} is not ${expected}` });
   }
   for (const [key, value] of Object.entries(row.meta)) {
-    const message = metadataProblem({ [key]: value })?.replace(/^.*'\): /s, '');
+    const message = metadataProblem({ [key]: value }, false, ANY_KEY)?.replace(/^.*'\): /s, '');
     if (message !== undefined) problems.push({ column: `meta.${key}`, message });
   }
   return problems;

@@ -1,5 +1,6 @@
 /** How a Prometheus target and its labels are stored in a service instance, and read back. */
 
+import { discoveredName } from '../catalog/meta-keys.ts';
 import { MAX_PAIRS, metadataProblem } from '../catalog/metadata.ts';
 import { OWNER_KEY } from './canonical-definition.ts';
 
@@ -12,8 +13,7 @@ export const ADDRESS_LABEL = '__address__';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** The name under which `consul_sd_configs` reports a Meta key. */
-export const discoveredName = (key: string): string => key.replace(/\W/gu, '_');
+export { discoveredName };
 
 /**
  * Stores each label in Meta if it fits, where `consul_sd_configs` finds it, and in a tag unless it is found there

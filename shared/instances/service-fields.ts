@@ -1,6 +1,7 @@
 /** The rules for an instance's address, ports, weights and Meta, which registrations and patches share. */
 
-import { metadataProblem } from '../catalog/metadata.ts';
+import type { AdmitsKey } from '../catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../catalog/metadata.ts';
 import { portsProblem } from '../catalog/service-ports.ts';
 import { weightsProblem } from '../catalog/weights.ts';
 import type { Service } from '../model/catalog.ts';
@@ -11,17 +12,24 @@ const ANY_ADDRESSES: ReadonlySet<string> = new Set(['0.0.0.0', '::', '[::]']);
 /** @returns the message of Consul's API, or undefined if the fields are valid */
 export function fieldsProblem(
   service: Partial<Pick<Service, 'Address' | 'Meta' | 'Port' | 'Ports' | 'Weights'>>,
+  admits: AdmitsKey,
 ): string | undefined {
   if (ANY_ADDRESSES.has(service.Address ?? '')) return 'Invalid service address';
   const ports = portsProblem(service);
   if (ports !== undefined) return `Invalid Ports: ${ports}`;
   const weights = weightsProblem(service.Weights);
   if (weights !== undefined) return `Invalid Weights: ${weights}`;
-  const meta = serviceMetaProblem(service.Meta ?? {});
+  const meta = serviceMetaProblem(service.Meta ?? {}, admits);
   return meta && `Invalid Service Meta: ${meta}`;
 }
 
-export function serviceMetaProblem(meta: Readonly<Record<string, string>>): string | undefined {
+export function serviceMetaProblem(
+  meta: Readonly<Record<string, string>>,
+  admits: AdmitsKey,
+): string | undefined {
   const isValid = ['true', 'false', undefined].includes(meta[CRASH_DETECTION_META]);
-  return metadataProblem(meta) ?? (isValid ? undefined : `${CRASH_DETECTION_META} must be "true" or "false"`);
+  return (
+    instanceMetaProblem(meta, admits) ??
+    (isValid ? undefined : `${CRASH_DETECTION_META} must be "true" or "false"`)
+  );
 }

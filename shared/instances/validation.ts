@@ -1,12 +1,14 @@
 /** The rules that a definition from a file, form or container label must meet before it is registered. */
 
-import { metadataProblem } from '../catalog/metadata.ts';
+import { ANY_KEY } from '../catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../catalog/metadata.ts';
 import { portsProblem } from '../catalog/service-ports.ts';
 import { weightsProblem } from '../catalog/weights.ts';
 import { checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import { idOf } from './canonical-definition.ts';
 import { RULES } from './mistakes.ts';
 
+/** Whether the cluster admits extended Meta keys is a separate question. */
 export function definitionProblem(definition: ServiceDefinition): string | undefined {
   const { Name, Address = '', Meta = {}, Weights } = definition;
   if (Name === '') return 'a name is required';
@@ -21,5 +23,5 @@ export function definitionProblem(definition: ServiceDefinition): string | undef
     )
   )
     return 'a check needs an interval or a TTL';
-  return portsProblem(definition) ?? weightsProblem(Weights) ?? metadataProblem(Meta);
+  return portsProblem(definition) ?? weightsProblem(Weights) ?? instanceMetaProblem(Meta, ANY_KEY);
 }

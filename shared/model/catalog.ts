@@ -450,6 +450,7 @@ export const RegisterRequest = struct('', {
   UnlessFloating: optional(
     bool('Set by the leader. Rejects the request if floating services are placed on the node.'),
   ),
+  IsMetaAccepted: optional(bool("The service's agent has accepted its extended Meta keys.", { level: 9 })),
 });
 export type RegisterRequest = Static<typeof RegisterRequest>;
 

@@ -26,7 +26,10 @@ export async function startTargetsCluster(
   const servers: Member[] = [];
   for (const n of [1, 2, 3])
     servers.push(
-      await cluster.agent(`server${n}`, n === 1 ? { services, ui_config: { enabled: true } } : {}),
+      await cluster.agent(`server${n}`, {
+        extended_meta_keys: true,
+        ...(n === 1 && { services, ui_config: { enabled: true } }),
+      }),
     );
   const gateway = await cluster.gateway('gateway', gatewaySettings);
   for (const machine of [...servers, gateway]) await machine.run(CURRENT);

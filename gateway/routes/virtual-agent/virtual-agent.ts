@@ -1,5 +1,6 @@
 /** Presents all agents as one: routes each `/v1/agent/*` request as the operation table declares. */
 
+import { extendedKeys, META_KEYS_LEVEL } from '../../../shared/catalog/meta-keys.ts';
 import type { Random } from '../../../shared/env.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
@@ -194,7 +195,8 @@ function registerService(context: Context, given: Call): Promise<UpstreamRespons
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
   const namesCodes = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
-  const needs = namesCodes ? STATUS_CODES_LEVEL : undefined;
+  const hasKeys = extendedKeys(Object(goField(body, 'Meta'))).length > 0;
+  const needs = hasKeys ? META_KEYS_LEVEL : namesCodes ? STATUS_CODES_LEVEL : undefined;
   return claimCheckIds(context, call, claims, async (claimed) => {
     const request = floating({ ...claimed, headers: context.poller.named(claimed.headers) });
     const registration: IdCall = { ...call, action: 'register', kind: 'service', id, request, body, needs };

@@ -1,6 +1,7 @@
 /** Edits or clones several instances at once. */
 
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { type KeyPolicy, newKeys, readKeyPolicy, refusedKey } from '../../../shared/apply/key-policy.ts';
 import { differences, type Plan, type ServiceStep } from '../../../shared/apply/plan.ts';
 import { idKey, instanceKey, type RegisteredInstance, register } from '../../../shared/apply/registry.ts';
 import {
@@ -12,6 +13,7 @@ import {
   rowOf,
   rowProblems,
 } from '../../../shared/apply/row.ts';
+import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import { sleep } from '../../../shared/env.ts';
 import { idOf, ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
 import { definitionProblem } from '../../../shared/instances/validation.ts';
@@ -20,6 +22,7 @@ import { useScope } from '../scope.ts';
 import { cloneOf, retargetedChecks, weightProblem, withWeight } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
 import { PlanPreview } from './plan.tsx';
+import { useSend } from './registry.ts';
 
 export type BulkMode = 'Edit' | 'Clone';
 
@@ -110,13 +113,17 @@ function usePlan(
         .join(),
     [selected],
   );
+  const send = useSend();
   const input = useMemo(() => ({ mode, edit }), [mode, edit, versions, mode === 'Clone' && all.length]);
   const [result, setResult] = useState<{ input: unknown; plan: Plan<ServiceStep> }>();
   useEffect(() => {
     let isCurrent = edit !== NO_CHANGE;
     const run = async () => {
       await sleep(clock, selected.length > SLICE_SIZE ? TYPING_PAUSE_MS : 0);
-      const slices = planBulk(mode, edit, selected, all);
+      const copied = mode === 'Clone' ? selected.map(({ Definition }) => Definition.Meta) : [];
+      const addsKey =
+        isCurrent && [metaOf(edit.meta), ...copied].some((meta) => extendedKeys(meta).length > 0);
+      const slices = planBulk(mode, edit, selected, all, addsKey ? await readKeyPolicy(send) : undefined);
       while (isCurrent) {
         const { done, value } = slices.next();
         if (done) return setResult({ input, plan: value });
@@ -136,6 +143,7 @@ function* planBulk(
   edit: BulkEdit,
   selected: readonly RegisteredInstance[],
   all: readonly RegisteredInstance[],
+  keyPolicy: KeyPolicy | undefined,
 ): Generator<void, Plan<ServiceStep>> {
   const isClone = mode === 'Clone';
   const taken = new Set(all.map(idKey));
@@ -159,6 +167,9 @@ function* planBulk(
       : withOwner(definitionOfRow(row, weighted), ownerOf(base));
     const problem = definitionProblem(definition);
     if (problem !== undefined) problems.add(`${name}: ${problem}`);
+    const present = isClone ? undefined : instance;
+    const refused = refusedKey(keyPolicy, definition, present);
+    if (refused) problems.add(`meta.${refused.key}: ${refused.reason}`);
     const details = differences(base, definition);
     if (details.length === 0) return [];
     return [
@@ -166,7 +177,8 @@ function* planBulk(
         action: isClone ? 'add' : 'change',
         name,
         details,
-        write: (send) => register(send, definition, isClone ? undefined : instance),
+        ...(newKeys(definition, present).length > 0 && { addsKey: true }),
+        write: (send) => register(send, definition, present),
       },
     ];
   };

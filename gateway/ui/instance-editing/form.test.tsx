@@ -17,3 +17,25 @@ test.each([
   await eventually(() => page.text().includes(text));
   expect(page.text()).toContain(title);
 });
+
+test.each([
+  [[{ isLeader: true, role: 'server', version: '0.10.0', allowsMetaKeys: true }], undefined],
+  [[], undefined],
+  [[{ isLeader: true, role: 'server', version: '0.10.0' }], 'set extended_meta_keys'],
+  [[{ isLeader: true, role: 'server', version: '0.9.0', node: 's1' }], 'upgrade s1'],
+])('a Meta key with a dot and the agents %j', async (pool, refusal) => {
+  const page = await showPage(
+    <InstanceForm template={{ Name: 'web', Address: '10.0.0.1', Meta: { 'a.b': 'c' } }} />,
+  );
+  const response = page.nextResponse;
+  Object.defineProperty(page, 'nextResponse', {
+    get: () => ({ ...response, text: JSON.stringify(page.calls.at(-1).path.endsWith('/pool') ? pool : []) }),
+  });
+  await page.submit();
+  const written = () =>
+    page.calls
+      .filter(({ method }) => method === 'PUT')
+      .map(({ body }) => JSON.parse(Buffer.from(body).toString()).Meta);
+  await eventually(() => (refusal === undefined ? written().length > 0 : page.text().includes(refusal)));
+  expect(written()).toEqual(refusal === undefined ? [{ 'a.b': 'c' }] : []);
+});

@@ -1,6 +1,7 @@
 /** The form that adds, clones or edits one instance. */
 
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { newKeys, readKeyPolicy, refusedKey } from '../../../shared/apply/key-policy.ts';
 import { differences } from '../../../shared/apply/plan.ts';
 import {
   instanceKey,
@@ -84,6 +85,9 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       : definitionOfRow(row, cloneOf(weighted, id));
     const problem = definitionProblem(definition);
     if (problem !== undefined) throw new Error(problem);
+    const refused =
+      newKeys(definition, current).length > 0 && refusedKey(await readKeyPolicy(send), definition, current);
+    if (refused) return setProblems([{ column: `meta.${refused.key}`, message: refused.reason }]);
     await register(send, definition, current).catch((error: unknown) => {
       setInDoubt(error instanceof ApiError && isOutcomeUnknown(error.status, error.message));
       throw error;

@@ -2,6 +2,7 @@
 
 import { useMemo, useState } from 'preact/hooks';
 import { declaredEncoding, MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
+import { type KeyPolicy, readKeyPolicy } from '../../../shared/apply/key-policy.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import type * as Previews from '../../../shared/apply/preview.ts';
 import type { ParsedFile } from '../../../shared/apply/readers.ts';
@@ -21,6 +22,7 @@ export interface Source {
 export interface ParsedSource {
   readonly files: readonly ParsedFile[];
   readonly instances: readonly RegisteredInstance[];
+  readonly keyPolicy: KeyPolicy;
   readonly previews: typeof Previews;
 }
 
@@ -42,6 +44,7 @@ export async function parseSource(
   return {
     files: await previews.parseFiles([...pasted, ...chosen], sheet),
     instances: await readInstances(send),
+    keyPolicy: await readKeyPolicy(send),
     previews,
   };
 }
@@ -53,11 +56,11 @@ export function ImportPreview({
   parsed: ParsedSource;
   apply: (steps: readonly ServiceStep[]) => void;
 }) {
-  const { files, instances, previews } = parsed;
+  const { files, instances, keyPolicy, previews } = parsed;
   const [options, setOptions] = useState(() => files.map(() => DEFAULT_OPTIONS));
   const { plan, layouts, warnings, skipped } = useMemo(
-    () => previews.previewOf(files, options, instances),
-    [previews, files, instances, options],
+    () => previews.previewOf(files, options, instances, keyPolicy),
+    [previews, files, instances, keyPolicy, options],
   );
   return (
     <>

@@ -31,7 +31,7 @@ export interface Writer {
    * Resolves to whether every write succeeded. Resolves to false if the user has left the page, so that the
    * caller does not navigate.
    */
-  run(steps: readonly Pick<ServiceStep, 'name' | 'write'>[]): Promise<boolean>;
+  run(steps: readonly Pick<ServiceStep, 'addsKey' | 'name' | 'write'>[]): Promise<boolean>;
   /** Like `run`, with another executor. @param write resolves to one line per failed write */
   execute(total: number, write: (options: BulkOptions) => Promise<string[]>): Promise<boolean>;
 }
@@ -49,11 +49,13 @@ export function useWriter(): Writer {
     isRunning: shown?.isRunning === true,
     status: shown && <RunStatus {...shown} />,
     run: (steps) =>
-      writer.execute(steps.length, async (options) =>
-        (await writeAll(steps, (step) => step.write(send), options)).map(
-          ({ item, reason }) => `${item.name}: ${reason}`,
-        ),
-      ),
+      writer.execute(steps.length, async (options) => {
+        const write = (due: typeof steps) => writeAll(due, (step) => step.write(send), options);
+        const first = steps.find(({ addsKey }) => addsKey);
+        const refused = await write(first ? [first] : []);
+        const failures = refused.length > 0 ? refused : await write(steps.filter((step) => step !== first));
+        return failures.map(({ item, reason }) => `${item.name}: ${reason}`);
+      }),
     async execute(total, write) {
       const controller = new AbortController();
       let written = 0;

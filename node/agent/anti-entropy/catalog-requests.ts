@@ -1,5 +1,6 @@
 /** Anti-entropy RPCs that read and update this node's catalog entries. */
 
+import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import type { Clock, Env } from '../../../shared/env.ts';
 import { permissionDenied } from '../../../shared/errors.ts';
 import type { FloatingFence, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
@@ -34,6 +35,7 @@ export interface CatalogRequestOptions {
   readonly backend: Backend;
   readonly state: LocalState;
   readonly node: () => NodeEntry;
+  readonly extendedMetaKeys?: boolean;
   readonly agentToken: () => string;
   /** For items registered without a token. */
   readonly defaultToken: () => string;
@@ -224,7 +226,12 @@ export class CatalogRequests {
       .flatMap((id) => state.checks().get(id) ?? [])
       .map((check) => this.#reports.shown(check));
     if (isService ? record === undefined : checks.length === 0) return;
-    const request = registerRequest(node, record?.service, checks, withNode, this.#fence(operation.service));
+    // Without the setting, a file can have given extended keys only to a sidecar, whose Meta was not validated.
+    const isAccepted = record?.source === 'api' || this.#options.extendedMetaKeys;
+    const request = {
+      ...registerRequest(node, record?.service, checks, withNode, this.#fence(operation.service)),
+      ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
+    };
     await backend.write(catalogRegister, request, call);
     if (record?.formerToken === undefined) return;
     await this.#options.onEditSynced(

@@ -1,7 +1,14 @@
 /** Reconciles the agent with the floating services placed on it, and commits API changes to them. */
 
+import { keyRefusalIn } from '../../../shared/catalog/meta-keys.ts';
 import { type Env, sleep } from '../../../shared/env.ts';
-import { ConsulError, SERVICE_MODIFIED, serviceModified, toConsulError } from '../../../shared/errors.ts';
+import {
+  badRequest,
+  ConsulError,
+  SERVICE_MODIFIED,
+  serviceModified,
+  toConsulError,
+} from '../../../shared/errors.ts';
 import { BURST_DEBOUNCE_MS } from '../../../shared/floating/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
@@ -192,6 +199,9 @@ export class PlacementReconciler {
       } catch (error) {
         const { message } = toConsulError(error);
         if (message.endsWith(SERVICE_MODIFIED)) throw serviceModified();
+        // Consul's agents refuse a key themselves, so their text has no prefix.
+        const keyRefusal = keyRefusalIn(message);
+        if (keyRefusal !== undefined) throw badRequest(`Invalid Service Meta: ${keyRefusal}`);
         const isReviving = message.includes(AGENT_NOT_ALIVE) || isNameReserved(error);
         if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
         // The servers would only replay a logged refusal for this key.

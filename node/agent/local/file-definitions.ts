@@ -1,6 +1,7 @@
 /** Prepares the services and checks of the config files and compares them with the current state. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { ANY_KEY, NO_KEY } from '../../../shared/catalog/meta-keys.ts';
 import type { Config } from '../../config/config.ts';
 import { type CheckRecord, LocalState, type ServiceRecord } from './local-state.ts';
 import { type PrepareContext, type PreparedService, prepareCheck, prepareService } from './prepare.ts';
@@ -19,6 +20,7 @@ export function prepareContext(config: Config, state: LocalState): PrepareContex
     nodeName,
     enableScriptChecks,
     enableLocalScriptChecks,
+    admitsMetaKey: config.extendedMetaKeys ? ANY_KEY : NO_KEY,
     sidecarPorts: { min: ports.sidecarMin, max: ports.sidecarMax },
     services: state.services(),
   };

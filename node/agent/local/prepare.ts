@@ -1,5 +1,6 @@
 /** Validates definitions and builds their records before any state changes. */
 
+import type { AdmitsKey } from '../../../shared/catalog/meta-keys.ts';
 import { ConsulError, notFound, refused } from '../../../shared/errors.ts';
 import { isScript } from '../../../shared/instances/check-kinds.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
@@ -23,6 +24,7 @@ export interface PrepareContext {
   readonly nodeName: string;
   readonly enableScriptChecks: boolean;
   readonly enableLocalScriptChecks: boolean;
+  readonly admitsMetaKey: AdmitsKey;
   readonly sidecarPorts: SidecarPorts;
   /** Local services, including those about to be registered. */
   readonly services: ReadonlyMap<string, Service>;
@@ -112,8 +114,8 @@ function prepareBoth(
   source: DefinitionSource,
   context: PrepareContext,
 ): PreparedService[] {
-  if (source === 'api') validateApiService(definition);
-  else validateFileService(definition);
+  if (source === 'api') validateApiService(definition, context.admitsMetaKey);
+  else validateFileService(definition, context.admitsMetaKey);
   const sidecar = sidecarDefinition(definition, context.services, context.sidecarPorts);
   if (sidecar !== undefined) assertValidProxy(sidecar);
   const prepared = [prepareOne(definition, source, context, false)];

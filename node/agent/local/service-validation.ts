@@ -1,6 +1,8 @@
 /** Validates service definitions in Consul's order and with its messages. */
 
 import { isIPv4, isIPv6 } from 'node:net';
+import { type AdmitsKey, extendedKeys, NO_KEY } from '../../../shared/catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
 import { portsProblem } from '../../../shared/catalog/service-ports.ts';
 import { weightsProblem } from '../../../shared/catalog/weights.ts';
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
@@ -16,25 +18,36 @@ const GATEWAY_KINDS: ReadonlySet<string> = new Set([
 ]);
 
 /** Validates a service registered through the API. @throws ConsulError 400 with Consul's message */
-export function validateApiService(definition: ServiceDefinition): void {
+export function validateApiService(definition: ServiceDefinition, admits: AdmitsKey): void {
   if (definition.Name === '') throw badRequest('Missing service name');
-  const problem = fieldsProblem(definition);
+  const problem = fieldsProblem(definition, admits);
   if (problem !== undefined) throw badRequest(problem);
   validateParts(definition, assertValidChecks);
+  const ofSidecar = sidecarKeysProblem(definition, admits);
+  if (ofSidecar !== undefined) throw badRequest(`Invalid Service Meta: ${ofSidecar}`);
 }
 
 /** Validates a service from a config file. @throws ConsulError, which the caller prefixes */
-export function validateFileService(definition: ServiceDefinition): void {
+export function validateFileService(definition: ServiceDefinition, admits: AdmitsKey): void {
   const { Name, Weights, Meta = {} } = definition;
   if (Name === '') throw refused('Service name missing');
   const ports = portsProblem(definition);
   if (ports !== undefined) throw refused(`invalid ports for service ${Name}: ${ports}`);
   const weights = weightsProblem(Weights);
   if (weights !== undefined) throw refused(`Invalid weight definition for service ${Name}: ${weights}`);
-  const meta = serviceMetaProblem(Meta);
+  // Without the setting, a sidecar's Meta must not stop an agent that earlier releases started. The servers refuse it.
+  const meta =
+    serviceMetaProblem(Meta, admits) ??
+    (admits === NO_KEY ? undefined : sidecarKeysProblem(definition, admits));
   if (meta !== undefined) throw refused(`invalid meta for service ${Name}: ${meta}`);
   // Like Consul, files may give any initial status.
   validateParts(definition, (checks) => checks.forEach(assertValidCheck));
+}
+
+/** Anti-entropy vouches for extended keys. A sidecar's other keys are left to the servers. */
+function sidecarKeysProblem({ Connect }: ServiceDefinition, admits: AdmitsKey): string | undefined {
+  const meta = Connect?.SidecarService?.Meta ?? {};
+  return extendedKeys(meta).length === 0 ? undefined : instanceMetaProblem(meta, admits);
 }
 
 type ChecksValidator = (checks: readonly CheckDefinition[]) => void;

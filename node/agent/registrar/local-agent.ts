@@ -61,6 +61,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     backend: options.backend,
     state,
     node: () => node,
+    extendedMetaKeys: options.extendedMetaKeys,
     metrics: options.metrics,
     clusterSize: options.clusterSize,
     fullSyncIntervalMs: options.fullSyncIntervalMs ?? FULL_SYNC_INTERVAL_MS,

@@ -1,5 +1,13 @@
 /** Registers and removes services and checks: the agent's own in its registry, floating ones through the servers. */
 
+import {
+  type AdmitsKey,
+  ANY_KEY,
+  hasNewKey,
+  keysHeldBy,
+  META_KEYS_FEATURE,
+  META_KEYS_LEVEL,
+} from '../../../shared/catalog/meta-keys.ts';
 import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { ConsulError, messageOf, refused } from '../../../shared/errors.ts';
 import { movedCheck } from '../../../shared/instances/check-targets.ts';
@@ -14,6 +22,7 @@ import {
 import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import { catalogDefinitions, floatingInventory } from '../../rpc/endpoints.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
@@ -34,7 +43,10 @@ import { type CheckedInstance, patchWarnings } from './patch-warnings.ts';
 import type { DeregisterServiceOptions, LocalAgent, RegisterServiceOptions } from './types.ts';
 
 export interface RegistrarOptions
-  extends Pick<LocalAgentOptions, 'agentToken' | 'backend' | 'datacenter' | 'log' | 'nodeName'> {
+  extends Pick<
+    LocalAgentOptions,
+    'agentToken' | 'backend' | 'datacenter' | 'extendedMetaKeys' | 'log' | 'nodeName' | 'serversBelow'
+  > {
   readonly registry: Registry;
   readonly sync: Pick<AntiEntropy, 'pushed'>;
   readonly reconciler: PlacementReconciler;
@@ -68,8 +80,10 @@ export function createRegistrar({
   agentToken,
   backend,
   datacenter,
+  extendedMetaKeys,
   log,
   nodeName,
+  serversBelow,
   registry,
   sync,
   reconciler,
@@ -96,7 +110,13 @@ export function createRegistrar({
     definition: ServiceDefinition,
     options: RegisterServiceOptions,
   ): Promise<void> {
-    const prepared = prepare(definition, options);
+    const mainId = serviceIdOf(definition);
+    const { cas } = options;
+    const placement = registry.state.service(mainId)?.floating;
+    const floats =
+      (options.isFloating === true || cas !== undefined) &&
+      (placement !== undefined || registry.state.service(mainId) === undefined);
+    const prepared = prepare(definition, options, floats);
     for (const { checks, isSidecar, service } of prepared)
       authorizeRegistration(
         (isSidecar && options.sidecarCaller) || caller,
@@ -105,13 +125,7 @@ export function createRegistrar({
         [service],
         checks.map(({ check }) => check),
       );
-    const mainId = serviceIdOf(definition);
-    const { cas } = options;
-    const placement = registry.state.service(mainId)?.floating;
-    if (
-      (options.isFloating === true || cas !== undefined) &&
-      (placement !== undefined || registry.state.service(mainId) === undefined)
-    ) {
+    if (floats) {
       // A new service has no checks to replace, and the servers take that combination for the offer of an orphan.
       const replacesChecks = options.replaceExistingChecks && cas !== 0;
       await reconciler.register(floatingParts(prepared), replacesChecks, caller, {
@@ -164,13 +178,27 @@ export function createRegistrar({
   function prepare(
     definition: ServiceDefinition,
     { source, isClaim }: RegisterServiceOptions,
+    floats: boolean,
   ): readonly PreparedService[] {
     try {
-      return prepareService(definition, source, registry.prepareContext());
+      const wanted = { ...definition.Meta, ...definition.Connect?.SidecarService?.Meta };
+      // The leader decides about a floating service's keys.
+      const admitsMetaKey = floats ? ANY_KEY : ownAdmission(serviceIdOf(definition), wanted);
+      return prepareService(definition, source, { ...registry.prepareContext(), admitsMetaKey });
     } catch (error) {
       // The service's owner may accept what this agent's settings forbid, such as a script check.
       throw isClaim === true ? refused(CLAIM_REFUSED.text) : error;
     }
+  }
+
+  /** @throws ConsulError if an extended key is new, and a server could not store it */
+  function ownAdmission(id: string, wanted: Service['Meta']): AdmitsKey {
+    const services = registry.state.services();
+    const isHeld = keysHeldBy(services.get(id)?.Meta, services.get(sidecarIdOf(id))?.Meta);
+    if (!extendedMetaKeys || !hasNewKey(wanted, isHeld)) return isHeld;
+    const outdated = serversBelow?.(META_KEYS_LEVEL) ?? [];
+    if (outdated.length > 0) throw upgradeRequired(META_KEYS_FEATURE, META_KEYS_LEVEL, outdated);
+    return ANY_KEY;
   }
 
   async function patchService(caller: AgentCaller, update: ServiceUpdate): Promise<string[]> {
@@ -218,7 +246,9 @@ export function createRegistrar({
     const reason = unmanagedReason({ Source: before.source, Node: nodeName, Definition });
     if (reason !== undefined)
       throw new ConsulError('conflict', 409, `The service cannot be patched. ${reason}`);
-    requireValidUpdate(before.service, update, state.service(sidecarIdOf(id))?.isSidecar === true);
+    requireValidUpdate(before.service, update, state.service(sidecarIdOf(id))?.isSidecar === true, (meta) =>
+      ownAdmission(id, meta),
+    );
     const service = updatedService(before.service, update);
     const edited = { service, token: caller.token, isSidecar: before.isSidecar, checks: [] };
     for (const part of withFormerTokens(state, [edited])) registry.applyService(part, 'api', undefined);

@@ -19,6 +19,7 @@ import { catalogServiceNodes } from '../../rpc/endpoints.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
+import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
 import { EMPTY_OK, errorReply, jsonReply, type Reply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -41,7 +42,7 @@ export const agentServiceHandlers = withoutNamespaces({
   agentService: getService,
   agentDefinitions: definitions,
   agentServiceRegister: register,
-  agentServicePatch: patch,
+  agentServicePatch: (request) => patch(request).catch(explainKeyRefusal),
   agentServiceDeregister: deregister,
   agentServiceMaintenance: maintenance,
   agentServiceRecheck: recheck,
@@ -159,7 +160,7 @@ async function register(request: HttpRequest): Promise<Reply> {
     // A response instead of an error, which would be logged.
     if (messageOf(error).endsWith(CLAIM_REFUSED.text))
       return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
-    throw error;
+    return explainKeyRefusal(error);
   });
 }
 

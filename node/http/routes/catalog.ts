@@ -15,6 +15,7 @@ import {
   catalogServiceNodes,
   configEntryList,
 } from '../../rpc/endpoints.ts';
+import { explainKeyRefusal } from '../meta-key-hint.ts';
 import {
   CACHED_DISCOVERY,
   DISCOVERY,
@@ -87,7 +88,7 @@ function nodeArgs(request: HttpRequest) {
 
 async function register(request: HttpRequest): Promise<Reply> {
   const { Token, ...registration } = await decodeCatalogBody(request, CatalogRegistration);
-  return write(request, catalogRegister, registration, Token);
+  return write(request, catalogRegister, registration, Token).catch(explainKeyRefusal);
 }
 
 async function deregister(request: HttpRequest): Promise<Reply> {

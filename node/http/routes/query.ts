@@ -17,6 +17,7 @@ import {
   preparedQueryList,
 } from '../../rpc/endpoints.ts';
 import { isCachedRequest, staleIfErrorMs, throughCache } from '../cached-read.ts';
+import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { type ParsedReadOptions, readOptions } from '../read-options.ts';
 import {
@@ -38,7 +39,7 @@ const QUERY_READ: ServeStyle = { meta: true, effectiveConsistency: true, noMetaO
 
 export const queryHandlers = {
   queryList: (request: HttpRequest) => serveRead(request, preparedQueryList, {}, QUERY_READ),
-  queryCreate: create,
+  queryCreate: (request: HttpRequest) => create(request).catch(explainKeyRefusal),
   queryGet: dispatchByPath,
   queryUpdate: dispatchByPath,
   queryDelete: dispatchByPath,
@@ -61,7 +62,7 @@ function dispatchByPath(request: HttpRequest): Reply | Promise<Reply> {
   }
   return byMethod(request, {
     GET: () => serveRead(request, preparedQueryGet, { id: path }, QUERY_READ),
-    PUT: () => update(request, path),
+    PUT: () => update(request, path).catch(explainKeyRefusal),
     DELETE: () => remove(request, path),
   });
 }

@@ -6,6 +6,7 @@ import { isTxnWrite, type TxnOp, TxnOperation, type TxnOutcome } from '../../../
 import type { ReadMeta } from '../../rpc/backend.ts';
 import { renderedBody } from '../../rpc/chunked-body.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
+import { metaKeyHint } from '../meta-key-hint.ts';
 import { readOptions } from '../read-options.ts';
 import { embeddedMeta, jsonReply, metaHeaders, type Reply, rawJsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -16,8 +17,14 @@ const Transaction = listOf(TxnOperation);
 
 export async function transact(request: HttpRequest): Promise<Reply> {
   const ops = await operations(request);
-  if (ops.some(isTxnWrite))
-    return outcomeReply(await write(request, txnApply, { ops }), request.isPretty, []);
+  if (ops.some(isTxnWrite)) {
+    const outcome = await write(request, txnApply, { ops });
+    return outcomeReply(
+      outcome,
+      request.isPretty,
+      metaKeyHint(outcome.Errors?.map(({ What }) => What) ?? []),
+    );
+  }
   const { options } = readOptions(request, { neverBlocks: true });
   const { meta, value } = await request.context.dependencies.backend.read(txnRead, { ops }, options);
   // A permission error precedes the leader check, so the embedded metadata reports no leader.

@@ -3,6 +3,7 @@
  * know, and would then advertise a service without its check.
  */
 
+import { extendedKeys, withoutExtendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { isPlainObject } from '../../../shared/model/schema.ts';
 
@@ -56,6 +57,10 @@ export function forRelease(release: string, content: string): { content: string;
       if (path === WINDOWS_ONLY && process.platform !== 'win32')
         losses.add(`${name} needs Consul on Windows`);
       if (path === PROCONSUL_ONLY) losses.add(`${name} needs Proconsul`);
+      if (path === 'Service.Meta' && isPlainObject(inner)) {
+        for (const key of extendedKeys(inner)) losses.add(`Consul cannot store the Meta key ${key}`);
+        return [[name, withoutExtendedKeys(inner)]];
+      }
       const since = Object.hasOwn(ADDED_IN, path) ? ADDED_IN[path] : undefined;
       if (since === undefined || !isBefore(since)) return [[name, adapt(inner, `${path}.`)]];
       if (inner && !isEmptyJson(inner)) losses.add(`${name} needs Consul ${since}`);

@@ -2,6 +2,7 @@
 
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
+import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
 import type { Tree } from '../../../shared/formats/tree.ts';
 import { silentLogger } from '../../../shared/log.ts';
@@ -221,6 +222,14 @@ async function registrations({ checks, handover, services }: Machine): Promise<s
       'check',
       checks.map(({ CheckID }) => CheckID),
       [...defined.checks.keys(), ...stored.checks.map(({ check }) => check.CheckID)],
+    ),
+    // Consul's configuration defines these services anew, without the keys.
+    ...services.flatMap(({ ID, Meta }) =>
+      release !== undefined && defined.services.has(String(ID))
+        ? extendedKeys(Object(Meta)).map(
+            (key) => `the service ${ID}: Consul cannot store the Meta key ${key}`,
+          )
+        : [],
     ),
     ...dataFiles(handover).problems.map((text) => (release ? `${text} (installed: ${release})` : text)),
   ];

@@ -126,6 +126,13 @@ describe('the files', () => {
     expect(dataFiles(handover()).problems).toEqual(['the check a: PassingStatusCodes needs Proconsul']);
   });
 
+  test('are refused if Consul cannot store a Meta key', () => {
+    write('from/services/a', { Service: { ID: 'a', Service: 'a', Meta: { 'a.b': 'c', team: 'shop' } } });
+    const { files, problems } = dataFiles(handover());
+    expect(problems).toEqual(['the service a: Consul cannot store the Meta key a.b']);
+    expect([...files.values()].map((file) => JSON.parse(file).Service.Meta)).toEqual([{ team: 'shop' }]);
+  });
+
   test('are restored by any number of undos, whether or not the handover began', () => {
     write('from/services/a', { Service: { ID: 'new' } });
     write('from/acl-tokens.json', { agent: 'secret' });

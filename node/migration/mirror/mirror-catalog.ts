@@ -1,5 +1,6 @@
 /** Passes of the catalog mirror, in both directions. */
 
+import { extendedKeys, withoutExtendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import type { Clock } from '../../../shared/env.ts';
 import type { Member } from '../../../shared/model/agent.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
@@ -8,6 +9,7 @@ import { IMPORTED, ledgerName, updateMigration } from '../ledger.ts';
 import { type Catalog, type CatalogPlan, planCopies } from '../plans/catalog-plan.ts';
 import type { Change } from '../plans/changes.ts';
 import { metaOf, STAND_IN_META } from '../plans/placeholder-node.ts';
+import { list } from '../sources/contents.ts';
 import { contentsOf } from '../sources/sources.ts';
 import { type Refusal, refusalText, write } from '../writes.ts';
 import type { PassResult } from './loop.ts';
@@ -34,7 +36,8 @@ export class CatalogMirror {
     const moving = new Set(standIns.map((node) => String(metaOf(node)[STAND_IN_META.node])));
     const planned = planCopies(there, here, ledger, moving);
     const inward = overwrite ? withConflictsWritten(planned) : planned;
-    const outward = planCopies(here, there, ledger, moving);
+    const { storable, losses } = forConsul(here);
+    const outward = planCopies(storable, there, ledger, moving);
     const isNew = (change: Change) => !this.#attempted.has(attemptOf(change));
     const refusals = [
       ...(await this.#apply(client, inward)),
@@ -52,6 +55,7 @@ export class CatalogMirror {
           ({ kind, name }) => `Conflict: ${kind}: ${name}: registered differently in both clusters`,
         ),
         ...refusals.filter(({ reason }) => reason !== CHANGED).map(refusalText),
+        ...losses,
       ],
       isPending: standIns.length + refusals.length + inward.prune.length + outward.prune.length > 0,
     };
@@ -101,6 +105,26 @@ export async function readCatalog(client: ApiClient, cluster: Catalog['cluster']
     cluster === 'consul' ? 'the other cluster' : 'this cluster',
   );
   return { cluster, nodes, members: await client.get<Member[]>('/v1/agent/members') };
+}
+
+/** Consul would refuse an instance with an extended Meta key, or leave its copy with an outdated health. */
+function forConsul(catalog: Catalog): { storable: Catalog; losses: string[] } {
+  const affected = new Map<string, Set<string>>();
+  const nodes = catalog.nodes.map((node) => ({
+    ...node,
+    Services: list(node.Services).map((service) => {
+      const [name, meta] = [String(service.Service), Object(service.Meta)];
+      const keys = extendedKeys(meta);
+      if (keys.length === 0) return service;
+      affected.set(name, new Set([...(affected.get(name) ?? []), ...keys]));
+      return { ...service, Meta: withoutExtendedKeys(meta) };
+    }),
+  }));
+  const losses = [...affected].map(
+    ([name, keys]) =>
+      `Copied without Meta keys that Consul cannot store: service ${name}: ${[...keys].sort().join(', ')}`,
+  );
+  return { storable: { ...catalog, nodes }, losses };
 }
 
 function withConflictsWritten(plan: CatalogPlan): CatalogPlan {

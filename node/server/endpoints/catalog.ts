@@ -31,14 +31,18 @@ import { isBulkReport, reportChecks } from '../../state/catalog/check-reports.ts
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
+import { entryAdmission } from '../meta-key-admission.ts';
 import { checkTypeOf } from './check-type.ts';
 import { changesOf, filteredAndSorted, readFromTables, writeByCommand } from './define.ts';
 
 const registered = logCommand(
   'register',
   2,
-  function* (change, { request }: { request: RegisterRequest; nowMs: number }): Steps<true> {
-    yield* register(change, request);
+  function* (
+    change,
+    { request, admitsMetaKeys }: { request: RegisterRequest; admitsMetaKeys?: true; nowMs: number },
+  ): Steps<true> {
+    yield* register(admitsMetaKeys ? { ...change, admitsMetaKeys } : change, request);
     return true;
   },
   (tables, { request }) => isBulkChange(tables, request),
@@ -92,9 +96,14 @@ export const catalogHandlers = [
       value: { Node: found.Node, Services: found.Services.length === 0 ? null : services },
     };
   }),
-  writeByCommand(catalogRegister, [registered], (args, { datacenter, env }) =>
-    registered({ request: registration(args, datacenter), nowMs: env.clock.nowMs() }),
-  ),
+  writeByCommand(catalogRegister, [registered], (args, context, tables) => {
+    const request = registration(args, context.datacenter);
+    const { Node: node, Service: service } = request;
+    const admission = args.IsMetaAccepted
+      ? ({ admitsMetaKeys: true } as const)
+      : entryAdmission(context, tables, service ? [{ node, service }] : []);
+    return registered({ request, ...admission, nowMs: context.env.clock.nowMs() });
+  }),
   writeByCommand(catalogDeregister, [deregistered], (args, { env }) => {
     if (!args.Node) throw refused('Must provide node');
     return deregistered({

@@ -1,5 +1,7 @@
 /** `Floating.*`: cluster-scoped services that are assigned to one agent at a time. */
 
+import { ANY_KEY, extendedKeys, META_KEYS_LEVEL } from '../../../shared/catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
 import { badRequest, refused } from '../../../shared/errors.ts';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
 import {
@@ -48,12 +50,14 @@ import { instanceDefinitions } from '../../state/catalog/instance-definitions.ts
 import { nodeInventory } from '../../state/catalog/node-inventory.ts';
 import { requireValidUpdate } from '../../state/catalog/service-update.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import { keysUnder, nameKey } from '../../state/collections/byte-text.ts';
 import { aliasedInstances } from '../../state/floating/aliased-instances.ts';
 import {
   assignFloating,
   changeFloatingChecks,
   deregisterFloating,
+  isOrphanOffer,
   mergedParts,
   nodeAfter,
   patchFloating,
@@ -65,6 +69,7 @@ import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
 import { mayHost, withoutOtherTokens } from '../floating-hosts.ts';
 import type { HandlerContext } from '../handlers.ts';
+import { floatingAdmission, requireKeyLevel } from '../meta-key-admission.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
@@ -75,7 +80,11 @@ const registered = logCommand(
   'floating-register',
   2,
   (change, { registration }: { registration: FloatingRegistration; nowMs: number }) =>
-    registerFloating(change, registration),
+    // Earlier leaders logged a sidecar's extended keys, and left it to the state machine to refuse them.
+    registerFloating(
+      { ...change, admitsMetaKeys: clusterLevel(change.tables) >= META_KEYS_LEVEL },
+      registration,
+    ),
 );
 const checksChanged = logCommand(
   'floating-checks',
@@ -138,6 +147,7 @@ export const floatingHandlers = [
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
       if (args.isClaim && isHeldElsewhere(tables, args)) throw refused(CLAIM_REFUSED.text);
       requireCapableHost(tables, args, context);
+      requireAdmittedKeys(tables, args, context);
       const node = hostEntry(tables, { ...args.node, Datacenter: args.node.Datacenter || datacenter });
       return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
     }),
@@ -160,11 +170,14 @@ export const floatingHandlers = [
     ...writeByCommand(
       floatingPatch,
       [patched],
-      (update, { env }, tables) => {
+      (update, context, tables) => {
         const service = floatingService(tables, update.id);
         const hasSidecar = tables.floating.get(nameKey(update.id))?.parts[1] !== undefined;
-        if (service !== undefined) requireValidUpdate(service, update, hasSidecar);
-        return patched({ update, nowMs: env.clock.nowMs() });
+        if (service !== undefined)
+          requireValidUpdate(service, update, hasSidecar, (meta) =>
+            floatingAdmission(context, tables, { id: update.id, wanted: [meta], isCas: false }),
+          );
+        return patched({ update, nowMs: context.env.clock.nowMs() });
       },
       ({ id }, _, tables) => (floatingService(tables, id) === undefined ? 0 : undefined),
     ),
@@ -204,6 +217,21 @@ function requireCapableHost(tables: Tables, args: FloatingRegistration, { levelO
   const isCapable = (levelOf?.(nodeAfter(tables, args, before)) ?? 0) >= STATUS_CODES_LEVEL;
   if (!isCapable && namesStatusCodes(mergedParts(tables, before, args.parts, args)))
     throw badRequest(upgradeAgentText('PassingStatusCodes'));
+}
+
+/** An orphan's keys were admitted by the cluster that it has lost. @throws ConsulError */
+function requireAdmittedKeys(tables: Tables, args: FloatingRegistration, context: HandlerContext): void {
+  const wanted = args.parts
+    .map(({ service }) => service.Meta)
+    .filter((meta) => extendedKeys(meta).length > 0);
+  if (wanted.length === 0) return;
+  const request = { id: args.parts[0]?.service.ID ?? '', wanted, isCas: args.cas !== undefined };
+  const admits = isOrphanOffer(args) ? ANY_KEY : floatingAdmission(context, tables, request);
+  for (const meta of wanted) {
+    const problem = instanceMetaProblem(meta, admits);
+    if (problem !== undefined) throw badRequest(`Invalid Service Meta: ${problem}`);
+  }
+  requireKeyLevel(context, tables);
 }
 
 /** Checked before the command is logged, so that a refusal leaves the idempotency key unused. */

@@ -1,5 +1,6 @@
 /** `PreparedQuery.*`. */
 
+import { type AdmitsKey, ANY_KEY, extendedKeys, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
 import { metadataProblem } from '../../../shared/catalog/metadata.ts';
 import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
 import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
@@ -29,6 +30,7 @@ import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import { type Command, logCommand } from '../commands/commands.ts';
 import type { HandlerContext } from '../handlers.ts';
+import { requireKeyLevel, undoableMeta } from '../meta-key-admission.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId } from './free-id.ts';
 
@@ -98,8 +100,11 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
     throw refused('ID must be empty when creating a new prepared query');
   }
   if (op === 'update') refuseUnknown(tables, query.ID);
-  const problem = problemOf(query);
+  const present = op === 'update' ? findQuery(tables, query.ID)?.Service.ServiceMeta : undefined;
+  const earlier = keepsId || cas !== undefined ? undoableMeta(tables, 'query', query.ID.toLowerCase()) : [];
+  const problem = problemOf(query, context.extendedMetaKeys ? ANY_KEY : keysHeldBy(present, ...earlier));
   if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`);
+  if (extendedKeys(query.Service.ServiceMeta).length > 0) requireKeyLevel(context, tables);
   // Apply checks this again. Checking here keeps requests that need no permission from growing the log.
   const ofSession = sessionProblem(tables, query.Session);
   if (ofSession !== undefined) throw refused(`raft apply failed: ${ofSession}`);
@@ -132,7 +137,7 @@ function refuseUnknown(tables: Tables, id: string): void {
   throw refused(`Cannot modify non-existent prepared query: '${id}'`);
 }
 
-function problemOf(query: PreparedQueryDefinition): string | undefined {
+function problemOf(query: PreparedQueryDefinition, admits: AdmitsKey): string | undefined {
   const { Service: service } = query;
   if (query.Name === '' && query.Template.Type === '' && query.Session === '') {
     return 'Must be bound to a session';
@@ -149,7 +154,7 @@ function problemOf(query: PreparedQueryDefinition): string | undefined {
   if (nearest < 0) return `Bad NearestN '${nearest}', must be >= 0`;
   const nodeMeta = metadataProblem(service.NodeMeta, true);
   if (nodeMeta !== undefined) return `Invalid NodeMeta filter: ${nodeMeta}`;
-  const serviceMeta = metadataProblem(service.ServiceMeta, true);
+  const serviceMeta = metadataProblem(service.ServiceMeta, true, admits);
   if (serviceMeta !== undefined) return `Invalid ServiceMeta filter: ${serviceMeta}`;
   return ttlProblem(query.DNS.TTL);
 }

@@ -7,13 +7,15 @@ import { hasLockDelay } from '../../state/kv/kv.ts';
 import type { Tables } from '../../state/tables.ts';
 import { applyTransaction, isBulkTransaction, lockProblem, readTransaction } from '../../state/writes/txn.ts';
 import { logCommand } from '../commands/commands.ts';
+import { entryAdmission } from '../meta-key-admission.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
 const transaction = logCommand(
   'txn',
   2,
-  (change, { ops }: { ops: readonly TxnOp[]; nowMs: number }) => applyTransaction(change, ops),
+  (change, { ops, admitsMetaKeys }: { ops: readonly TxnOp[]; admitsMetaKeys?: true; nowMs: number }) =>
+    applyTransaction({ ...change, admitsMetaKeys }, ops),
   (tables, { ops }) => isBulkTransaction(tables, ops),
 );
 
@@ -26,8 +28,17 @@ export const txnHandlers = [
   writeByCommand(
     txnApply,
     [transaction],
-    ({ ops }, { datacenter, env }) =>
-      transaction({ ops: ops.map((op) => completed(op, datacenter)), nowMs: env.clock.nowMs() }),
+    (args, context, tables) => {
+      const ops = args.ops.map((op) => completed(op, context.datacenter));
+      const writes = ops.flatMap((op) =>
+        op.kind === 'service' && ['set', 'cas'].includes(op.verb) ? { ...op, isCas: op.verb === 'cas' } : [],
+      );
+      return transaction({
+        ops,
+        ...entryAdmission(context, tables, writes),
+        nowMs: context.env.clock.nowMs(),
+      });
+    },
     ({ ops }, { env }, tables) => problemsOf(tables, ops, env.clock.nowMs()),
   ),
 ];

@@ -1,6 +1,7 @@
 /** Applies the `register` and `deregister` commands to nodes, services and checks. */
 
-import { metadataProblem } from '../../../shared/catalog/metadata.ts';
+import { ANY_KEY, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
 import { isOrchestrated } from '../../../shared/instances/unmanaged.ts';
 import type { DeregisterRequest, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
 import type { Steps } from '../../lib/steps.ts';
@@ -286,7 +287,8 @@ export function ensureService(change: Change, nodeName: string, registration: Se
   const { tables, index } = change;
   const nodeKey = nameKey(nodeName);
   const existing = tables.instances.get(compoundKey(nodeKey, nameKey(registration.ID)));
-  const problem = metadataProblem(registration.Meta ?? null);
+  const admits = change.admitsMetaKeys ? ANY_KEY : keysHeldBy(existing?.service.Meta);
+  const problem = instanceMetaProblem(registration.Meta ?? null, admits);
   if (problem !== undefined) {
     throw new Refusal(
       `Invalid Service Meta for node ${nodeName} and serviceID ${registration.ID}: ${problem}`,

@@ -1,6 +1,7 @@
 /** Applies a patch to an instance, for the state machine and for an agent's own services. */
 
 import { isIP } from 'node:net';
+import type { AdmitsKey } from '../../../shared/catalog/meta-keys.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { OWNER_KEY } from '../../../shared/instances/canonical-definition.ts';
 import { RULES } from '../../../shared/instances/mistakes.ts';
@@ -27,8 +28,13 @@ export function updatedService(service: Service, { patch, addTags, removeTags }:
   });
 }
 
-/** @throws ConsulError 400 */
-export function requireValidUpdate(service: Service, update: ServiceUpdate, hasSidecar: boolean): void {
+/** @param admission decides about the extended keys of the patched Meta @throws ConsulError 400 */
+export function requireValidUpdate(
+  service: Service,
+  update: ServiceUpdate,
+  hasSidecar: boolean,
+  admission: (meta: Service['Meta']) => AdmitsKey,
+): void {
   const updated = updatedService(service, update);
   const copied = ({ Meta, Port, Tags }: Service) => JSON.stringify([Meta ?? {}, Port ?? 0, Tags ?? []]);
   if (hasSidecar && copied(updated) !== copied(service))
@@ -37,7 +43,7 @@ export function requireValidUpdate(service: Service, update: ServiceUpdate, hasS
     );
   const needsPort = service.Kind && service.Kind !== 'ingress-gateway' && service.Port;
   const problem =
-    fieldsProblem(updated) ??
+    fieldsProblem(updated, admission(updated.Meta)) ??
     RULES.port({ Name: '', Port: update.patch.Port ?? 0 }) ??
     (needsPort && !updated.Port ? `Port must be non-zero for a ${service.Kind}` : undefined);
   if (problem !== undefined) throw badRequest(problem);

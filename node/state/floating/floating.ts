@@ -114,7 +114,7 @@ export function nodeAfter(
 }
 
 /** Agents since 0.6.0 offer an orphan this way. No other caller needs to replace the checks of a service that must not exist. */
-function isOrphanOffer({ cas, replaceChecks }: FloatingRegistration): boolean {
+export function isOrphanOffer({ cas, replaceChecks }: FloatingRegistration): boolean {
   return cas?.generation === 0 && replaceChecks;
 }
 
@@ -406,7 +406,8 @@ function removeDropped(change: Change, record: FloatingRecord, before: FloatingR
 /** @returns the part to store, which shares memory with its catalog entry and none with the decoded command */
 function storePart(change: Change, node: string, part: FloatingPart): FloatingPart {
   const { service, checks } = part;
-  ensureService(change, node, service);
+  // A placement's keys were admitted when it was registered.
+  ensureService({ admitsMetaKeys: true, ...change }, node, service);
   for (const { check } of checks)
     runToCompletion(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
   const entry = change.tables.instances.get(compoundKey(nameKey(node), nameKey(service.ID)));

@@ -105,6 +105,7 @@ export const INTERNAL_OPERATIONS = {
           isDraining: optional(bool('The agent takes no floating services.')),
           address: optional(text('The IP address that the agent advertises.')),
           runsScripts: optional(bool('The agent has `enable_script_checks`.')),
+          allowsMetaKeys: optional(bool('The agent has `extended_meta_keys`.')),
           cluster: optional(text("The ID of the agent's cluster.")),
           orphans: optional(
             text('A Bloom filter of the names of the floating services that it keeps from a lost cluster.'),

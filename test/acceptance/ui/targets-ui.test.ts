@@ -289,6 +289,29 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     expect(Definition.Meta).toEqual({ team: 'storage' });
   });
 
+  test('imports, edits and clones an instance whose Meta keys have dots', async () => {
+    await open('dc1/instances/import', 'Paste cells');
+    await page.type('#cells', 'name,id,address,port,meta.app.kubernetes.io/name\ndots,dots,127.0.0.1,1,shop');
+    await press('Preview');
+    await press('Apply 1 change');
+    await eventually(() => site.instance('dots'));
+    await open('dc1/instances?service=dots', 'dots');
+    await page.click('[name=all]');
+    await press('Edit');
+    await page.type('[aria-label="Key 1"]', 'management.port');
+    await page.type('[aria-label="Value of management.port"]', '8081');
+    await shows('8081');
+    await press('Apply 1 change');
+    const Meta = { 'app.kubernetes.io/name': 'shop', 'management.port': '8081' };
+    await expect.poll(async () => (await site.instance('dots')).Definition.Meta).toEqual(Meta);
+    await open('dc1/instances/clone/dots', 'Service name');
+    await page.type('[name=port]', '2');
+    await press('Register');
+    await expect.poll(async () => (await site.instance('dots-127.0.0.1-2'))?.Definition.Meta).toEqual(Meta);
+    for (const id of ['dots', 'dots-127.0.0.1-2'])
+      await site.cluster.call(site.gateway, `agent/service/deregister/${id}`, {});
+  });
+
   test('exports keys as the CLI does, and imports them after a preview', async () => {
     const { cluster, gateway } = site;
     const put = (path: string, body: BodyInit) =>

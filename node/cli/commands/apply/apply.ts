@@ -2,6 +2,7 @@
 
 import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
 import { emptiedServices } from '../../../../shared/apply/emptied.ts';
+import { readKeyPolicy } from '../../../../shared/apply/key-policy.ts';
 import {
   type Action,
   type Plan,
@@ -12,6 +13,7 @@ import {
 } from '../../../../shared/apply/plan.ts';
 import { registeredOf } from '../../../../shared/apply/registered.ts';
 import { type RegisteredInstance, readInstances } from '../../../../shared/apply/registry.ts';
+import { ANY_KEY } from '../../../../shared/catalog/meta-keys.ts';
 import { failedWith } from '../../../../shared/client/transport.ts';
 import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -114,7 +116,13 @@ export const command = clientCommand({
       validate,
     };
     const instances = input.services.length > 0 || prune ? await readOnce() : [];
-    const services = planServices(input.services, instances, options);
+    const tentative = planServices(input.services, instances, options);
+    const services = tentative.steps.some(({ addsKey }) => addsKey)
+      ? planServices(input.services, instances, {
+          ...options,
+          keyPolicy: await readKeyPolicy(senderFor(client)),
+        })
+      : tentative;
     const keys = await planKeys(client, input.keys, options);
     const plan: Plan = {
       steps: [...services.steps, ...keys.steps],
@@ -160,7 +168,7 @@ function validate(definition: ServiceDefinition): string | undefined {
       definition.ID ?? definition.Name,
       ...checksOf(definition).map(({ CheckID }) => CheckID),
     );
-    validateApiService(definition);
+    validateApiService(definition, ANY_KEY);
     validateTaggedAddresses(definition);
     return undefined;
   } catch (error) {
@@ -202,8 +210,10 @@ async function execute(
       throw error;
     });
   // Removals come last and only after every other write, so a failed rename never loses the old entry.
-  for (const isRemoval of [false, true]) {
-    const isDue = ({ action }: Step): boolean => (action === 'remove') === isRemoval;
+  const first: Step | undefined = services.find(({ addsKey }) => addsKey);
+  for (const phase of ['first', 'write', 'remove']) {
+    const isDue = (step: Step): boolean =>
+      phase === (step === first ? 'first' : step.action === 'remove' ? 'remove' : 'write');
     const failures: BulkFailure<Step>[] = [
       ...(await writeKeys(client, keys.filter(isDue), owner, options)),
       ...(await writeAll(services.filter(isDue), write, options)),

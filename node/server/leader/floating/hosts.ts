@@ -1,5 +1,6 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
+import { extendedKeys, META_KEYS_LEVEL } from '../../../../shared/catalog/meta-keys.ts';
 import { byRendezvous } from '../../../../shared/floating/rendezvous.ts';
 import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
@@ -43,6 +44,8 @@ export interface Host {
   readonly isIsolated: boolean;
   readonly runsScripts: boolean;
   readonly knowsStatusCodes: boolean;
+  /** It runs a service with extended Meta keys, but refuses its next registration. */
+  readonly refusesMetaKeys?: boolean;
 }
 
 /** A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways. */
@@ -68,6 +71,7 @@ export function hostsOf(
       isIsolated: ISOLATED_TAG in member.tags,
       runsScripts: SCRIPTS_TAG in member.tags,
       knowsStatusCodes: memberLevel(member) >= STATUS_CODES_LEVEL,
+      refusesMetaKeys: memberLevel(member) < META_KEYS_LEVEL,
     }));
 }
 
@@ -181,8 +185,11 @@ function capable({ parts }: FloatingRecord, hosts: readonly Host[]): readonly Ho
 /** Whether an agent can take the service without changing its health. */
 function fitFor(record: FloatingRecord): (host: Host) => boolean {
   const needsScripts = hasScript(record);
-  return ({ isDraining, isHealthy, isIsolated, isStopping, runsScripts }) =>
-    !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !needsScripts);
+  const hasKeys = () => record.parts.some(({ service }) => extendedKeys(service.Meta).length > 0);
+  return ({ isDraining, isHealthy, isIsolated, isStopping, refusesMetaKeys, runsScripts }) => {
+    if (refusesMetaKeys && hasKeys()) return false;
+    return !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !needsScripts);
+  };
 }
 
 function hasScript({ parts }: FloatingRecord): boolean {
