@@ -171,7 +171,8 @@ describe.skipIf(program === undefined)('a secured cluster', () => {
 
     const kept = join(follower.dataDir, 'raft/diverged');
     const cwd = join(kept, readdirSync(kept)[0]);
-    await run('sh', ['-ec', documentedCommands('operate/recovery.md', 'Replicas differ')[0]], { cwd });
+    const [makeArchive] = documentedCommands('internals/storage.md', 'Inspecting a replaced state');
+    await run('sh', ['-ec', makeArchive], { cwd });
     await using scratch = await startCluster({ servers: 1, hasGateway: false });
     expect(
       await scratch.cli(scratch.servers[0], ['snapshot', 'restore', join(cwd, 'diverged.snap')]),
