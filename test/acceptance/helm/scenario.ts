@@ -185,11 +185,8 @@ async function isScraped(): Promise<void> {
 }
 
 async function syncsAndResolves(): Promise<void> {
-  await restartDns(
-    blocks('text')
-      .join('')
-      .replace('ADDRESS', await sh(printAddress)),
-  );
+  const [, corefile = ''] = blocks('text');
+  await restartDns(corefile.replace('ADDRESS', await sh(printAddress)));
   await sh(`${KUBECTL} annotate service proconsul-server consul.hashicorp.com/service-sync=true`);
   await resolvesServers();
 }
