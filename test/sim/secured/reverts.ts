@@ -34,7 +34,7 @@ export const REVERTS: readonly Revert[] = [
     name: 'anonymous-floating-maintenance',
     caughtBy: /^status of drain.*got 403/,
     skip: 1,
-    edits: [edit(REGISTRAR, 'definition: null }] }, caller)', "definition: null }] }, { token: '' })")],
+    edits: [edit(REGISTRAR, 'check.ServiceID, change, caller)', "check.ServiceID, change, { token: '' })")],
   },
   {
     name: 'anonymous-local-maintenance',
