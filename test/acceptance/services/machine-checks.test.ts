@@ -108,6 +108,13 @@ describe.skipIf(process.platform !== 'linux')('checks of a container or unit', (
         // A new leader knows only what is stored.
         await cluster.servers[0].run(CURRENT, 'SIGKILL');
         await reaches('client1', unjudged);
+      } else {
+        const archive = join(folder.path, 'backup.snap');
+        for (const verb of ['save', 'restore'])
+          expect(await cluster.cli(cluster.servers[0], ['snapshot', verb, archive])).toMatchObject({
+            code: 0,
+          });
+        await reaches('client1', unjudged);
       }
       // The substitutes have had time for a probe once they have noticed another change.
       writeFileSync(join(folder.path, 'client2.stopped'), '');
