@@ -9,7 +9,7 @@ export interface PoolVersion {
 }
 
 export const FIRST_RELEASE_REMEDY =
-  'A rolling upgrade is not possible: install the new release everywhere and restart all agents together (docs/operate/upgrading.md).';
+  'A rolling upgrade is not possible: install the new release everywhere and restart all agents together (docs/reference/earlier-releases.md#upgrading-from-010).';
 
 /** @returns a sentence that names the live 0.1.0 agents; undefined when there are none */
 export function describeFirstRelease(pool: readonly PoolVersion[]): string | undefined {

@@ -86,6 +86,7 @@ test('only the pages about upgrades, storage and measurements name a release', (
   const allowed = [
     'CHANGELOG.md',
     'docs/operate/upgrading.md',
+    'docs/reference/earlier-releases.md',
     'docs/internals/storage.md',
     'docs/reference/performance.md',
   ];

@@ -28,7 +28,7 @@ const TABLES = [
   '[::1]\n[fd00::2]:80',
 ];
 
-/** Inventories whose groups a release registered as hosts, with the plan that corrects that. See docs/operate/upgrading.md. */
+/** Inventories whose groups a release registered as hosts, with the plan that corrects that. See docs/reference/earlier-releases.md. */
 const CORRECTED = {
   '0.5.0': {
     '[web]\nweb1': '0 to add, 1 to change, 1 to remove',

@@ -79,7 +79,7 @@ const HELD_MS = {
 
 const isHeld = ({ request }: Exchange) => request.includes(HOLD);
 
-/** Each is listed under "Client requests" in docs/operate/upgrading.md. `omit` removes it from a recording. */
+/** Each is listed under "Client requests" in docs/reference/earlier-releases.md. `omit` removes it from a recording. */
 const DIFFERENCES = [
   {
     since: '0.6.0',

@@ -18,7 +18,7 @@ const ROOT = join(import.meta.dirname, '../../..');
 /** Where `.ci/run` installs `jq`. */
 const CI_PROGRAMS = join(ROOT, '.cache/conda/programs/bin');
 const COMMANDS = readFileSync(join(import.meta.dirname, 'commands.txt'), 'utf8').match(/^[^#\n].*/gm);
-/** Each is listed in docs/operate/upgrading.md. */
+/** Each is listed in docs/reference/earlier-releases.md. */
 const CHANGES = [
   { since: '0.6.0', command: /doctor/, lines: /^Warning: no-(backup|undo|ttl-resumption): .*\n.*\n/gm },
   {

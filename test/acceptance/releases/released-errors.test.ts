@@ -85,7 +85,7 @@ test.each(Object.keys(RELEASES).slice(3))('the errors of %s keep their class and
   expect(await errorsOf(ROOT)).toMatchObject(await errorsOf(releaseBuild(version).root));
 });
 
-test('the comparison finds the breaks of 0.4.0 that docs/operate/upgrading.md names', async () => {
+test('the comparison finds the breaks of 0.4.0 that docs/reference/earlier-releases.md names', async () => {
   const before = await errorsOf(releaseBuild('0.3.0').root);
   const after = await errorsOf(releaseBuild('0.4.0').root);
   expect([before, after].map((errors) => errors['a timeout'].DOMException)).toEqual([true, undefined]);

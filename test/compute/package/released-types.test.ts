@@ -93,7 +93,7 @@ test.each(Object.keys(RELEASES).slice(3))('types inferred from the functions of 
   expect(compile({ proconsul: ROOT, released: root }, inferringProgram(root))).toBe('');
 });
 
-test('the inferring program finds the break of 0.4.0 that docs/operate/upgrading.md names', () => {
+test('the inferring program finds the break of 0.4.0 that docs/reference/earlier-releases.md names', () => {
   const [released, proconsul] = ['0.3.0', '0.4.0'].map((version) => releaseBuild(version).root);
   expect(compile({ proconsul: released, released }, inferringProgram(released))).toBe('');
   expect(compile({ proconsul, released }, inferringProgram(released))).toMatch(
@@ -101,7 +101,7 @@ test('the inferring program finds the break of 0.4.0 that docs/operate/upgrading
   );
 });
 
-test('a mapped type over agent.services compiles with the edit that docs/operate/upgrading.md names', () => {
+test('a mapped type over agent.services compiles with the edit that docs/reference/earlier-releases.md names', () => {
   const source = `import type { AgentServices } from 'proconsul/client';
     type Services = Required<AgentServices>;
     export type Results = { [K in keyof Services]: ReturnType<Services[K]> };`;
