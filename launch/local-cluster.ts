@@ -4,12 +4,18 @@ import { execFile } from 'node:child_process';
 import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { parseEnv } from 'node:util';
 import { makeFolder } from '../node/agent/data-dir.ts';
 import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
 import { freePorts as takePorts } from '../shared/testing/ports.ts';
 import { requestJson, requestText } from '../shared/testing/request.ts';
-import { consulSettings, createConsulTokens } from './consul.ts';
+import {
+  type ClusterMode,
+  installation,
+  PLAIN,
+  plainConsul,
+  secured,
+  securedConsul,
+} from './cluster-modes.ts';
 import {
   AgentMember,
   type Build,
@@ -121,11 +127,12 @@ export class LocalCluster implements AsyncDisposable {
   readonly #launcher: Launcher;
   /** The output of each member that has not been printed yet, across restarts. */
   readonly #logs = new Map<string, string>();
-  #isSecured = false;
+  #mode: ClusterMode;
   #isStopped = false;
 
   constructor(options: ClusterOptions = {}) {
     this.#options = options;
+    this.#mode = options.consul === undefined ? PLAIN : plainConsul(options.consul);
     this.folder = resolve(options.folder ?? mkdtempSync(join(tmpdir(), 'proconsul-')));
     for (const folder of [this.folder, options.logs]) if (folder !== undefined) makeFolder(folder);
     this.token = options.token ?? process.env.PROCONSUL_OPERATOR_TOKEN ?? '';
@@ -169,19 +176,21 @@ export class LocalCluster implements AsyncDisposable {
     for (let n = 1; n <= clients; n++)
       await this.agent(`client${n}`, settings, 'client', flagsOf?.(`client${n}`));
     const seeds = this.servers.slice(0, topology.joinsAll ? servers : 1).map((each) => each.gossipAddress);
-    if (!this.#isInstallation) for (const agent of this.agents) agent.settings.retry_join = seeds;
+    if (this.#mode.assignsAddresses) for (const agent of this.agents) agent.settings.retry_join = seeds;
     if (hasGateway) await this.gateway('gateway', topology.gatewayEnv);
   }
 
   /** Secures the members added from now on, with the files of this build's `init`. */
   async init(build: Build, servers: number): Promise<void> {
-    const addressOf = (index: number) => this.#options.network?.(index).address ?? `127.0.0.${index + 1}`;
+    const { consul, network } = this.#options;
+    const addressOf = (index: number) => network?.(index).address ?? `127.0.0.${index + 1}`;
     const addresses = Array.from({ length: servers }, (_, index) => `-address=${addressOf(index)}`);
     const args = ['init', `-out=${join(this.folder, 'init')}`, `-servers=${servers}`, ...addresses];
     const { code, output } = await this.cli({ url: '' }, args, build);
     if (code !== 0) throw new Error(output);
     this.token = this.readInitFile('management.token').trim();
-    this.#isSecured = true;
+    const mode = network === undefined ? secured(this) : installation(this);
+    this.#mode = consul === undefined ? mode : securedConsul(consul, mode, this);
   }
 
   /** @param path relative to the output directory of `init` */
@@ -199,20 +208,18 @@ export class LocalCluster implements AsyncDisposable {
     role = name,
     flags: readonly string[] = [],
   ): Promise<AgentMember> {
-    const { consul, network } = this.#options;
+    const { network } = this.#options;
+    const { assignsAddresses } = this.#mode;
     const host = network?.(this.agents.length) ?? { address: LOOPBACK, ports: (await freePorts(1))(0) };
-    const [https] = this.#isSecured && !this.#isInstallation ? await takePorts(1) : [];
-    const secured = this.#isSecured && JSON.parse(this.readInitFile(`${role}/agent.json`));
+    const { settings: ofMode, https } = await this.#mode.agent(role);
     const agent = new AgentMember(name, this.#launcher, {
       host,
       flags,
-      hasAddressFlags: !this.#isInstallation,
+      hasAddressFlags: assignsAddresses,
       configFile: join(this.folder, `${name}.json`),
       settings: {
-        ...(consul === undefined
-          ? { ...secured, ...(https !== undefined && { addresses: {}, ports: { https } }) }
-          : consulSettings(consul, secured, this.token, https)),
-        ...(!this.#isInstallation && { retry_join: this.agents.map((each) => each.gossipAddress) }),
+        ...ofMode,
+        ...(assignsAddresses && { retry_join: this.agents.map((each) => each.gossipAddress) }),
         node_name: name,
         data_dir: join(this.folder, name),
         retry_interval: '1s',
@@ -227,17 +234,8 @@ export class LocalCluster implements AsyncDisposable {
   /** Adds a gateway in front of the agents added so far, without starting it. */
   async gateway(name: string, env: Variables = {}): Promise<GatewayMember> {
     const gateway = new GatewayMember(name, this.#launcher, {
-      ...(this.#isSecured && {
-        ...parseEnv(this.readInitFile('gateway/gateway.env')),
-        GATEWAY_STATE_DIR: join(this.folder, `${name}-state`),
-      }),
-      ...(this.#isSecuredConsul && {
-        GATEWAY_NODES_CERT: join(this.folder, 'init/client/cert.pem'),
-        GATEWAY_NODES_KEY: join(this.folder, 'init/client/key.pem'),
-        // The default, because many hosts of a Consul cluster have the same IDs.
-        GATEWAY_AMBIGUOUS_WRITES: 'warn',
-      }),
-      ...(!this.#isInstallation && { GATEWAY_NODES: this.gatewayNodes.join(',') }),
+      ...this.#mode.gateway(name),
+      ...(this.#mode.assignsAddresses && { GATEWAY_NODES: this.gatewayNodes.join(',') }),
       GATEWAY_LISTEN: env.GATEWAY_LISTEN ?? `${LOOPBACK}:${(await takePorts(1))[0]}`,
       ...env,
     });
@@ -249,15 +247,7 @@ export class LocalCluster implements AsyncDisposable {
   async start(): Promise<void> {
     for (const agent of this.agents) agent.start();
     await this.#waitUntilReady([]);
-    if (this.#isSecuredConsul)
-      await createConsulTokens(
-        this.agents.map(({ url }) => url),
-        this.token,
-        {
-          gateway: parseEnv(this.readInitFile('gateway/gateway.env')).GATEWAY_TOKEN ?? '',
-          discovery: this.readInitFile('discovery.token').trim(),
-        },
-      );
+    await this.#mode.beforeGateways?.(this.agents.map(({ url }) => url));
     for (const gateway of this.gateways) gateway.start();
     await this.waitUntilReady();
   }
@@ -360,18 +350,6 @@ export class LocalCluster implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
-  }
-
-  /**
-   * Secured agents on hosts of their own keep the addresses and ports that `init` chose. Their plain HTTP port is
-   * on their own loopback, so `url` and the methods that wait for agents do not reach them.
-   */
-  get #isInstallation(): boolean {
-    return this.#isSecured && this.#options.network !== undefined;
-  }
-
-  get #isSecuredConsul(): boolean {
-    return this.#isSecured && this.#options.consul !== undefined;
   }
 
   #spawn(options: ProcessOptions): LocalProcess {
