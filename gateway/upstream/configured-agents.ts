@@ -3,6 +3,7 @@
 import { inParallel } from '../../shared/async/in-parallel.ts';
 import type { Clock } from '../../shared/env.ts';
 import { isRecord, jsonOf } from '../http/message.ts';
+import type { NodePool } from './node-pool.ts';
 import { type Get, type ListedAgent, POOL_PATH, type PoolListing, parsePool } from './pool-listing.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -13,17 +14,26 @@ export type RestrictListing = (listing: PoolListing, url: string) => Promise<Poo
 const NAME_TTL_MS = 10_000;
 
 export function restrictToConfigured(
-  seeds: readonly string[],
+  {
+    seeds,
+    pool,
+    clock,
+  }: { readonly seeds: readonly string[]; readonly pool: NodePool; readonly clock: Clock },
   get: Get,
   width: number,
-  clock: Clock,
 ): RestrictListing {
   const names = new Map<string, { readonly name: string; readonly expiresMs: number }>();
   const nameAt = async (url: string, reported: string | undefined): Promise<string> => {
     const cached = names.get(url);
     if (reported === undefined && cached !== undefined && clock.monotonicMs() < cached.expiresMs)
       return cached.name;
-    const name = reported ?? (await fetchName(url, get)) ?? cached?.name ?? '';
+    const found = reported ?? (await fetchName(url, get));
+    const name = typeof found === 'string' ? found : (cached?.name ?? '');
+    // Gossip says nothing about a URL without a name. Other failures are quick, and the circuit breaker suffices for them.
+    const node = pool.byUrl(url);
+    if (node !== undefined)
+      node.isSilent =
+        name === '' && !node.hasResponded && found instanceof UpstreamError && found.kind === 'timeout';
     names.set(url, { name, expiresMs: clock.monotonicMs() + NAME_TTL_MS });
     return name;
   };
@@ -43,7 +53,7 @@ export function restrictToConfigured(
   };
 }
 
-async function fetchName(url: string, get: Get): Promise<string | undefined> {
+async function fetchName(url: string, get: Get): Promise<string | UpstreamError | undefined> {
   try {
     const name = parsePool(jsonOf(await get(url, POOL_PATH)))?.selfName;
     if (name !== undefined) return name;
@@ -51,7 +61,7 @@ async function fetchName(url: string, get: Get): Promise<string | undefined> {
     const self = jsonOf(await get(url, '/v1/agent/self'));
     return isRecord(self) && isRecord(self.Config) ? String(self.Config.NodeName) : undefined;
   } catch (error) {
-    if (error instanceof UpstreamError) return undefined;
+    if (error instanceof UpstreamError) return error;
     throw error;
   }
 }

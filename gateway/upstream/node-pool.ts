@@ -35,6 +35,8 @@ export interface PoolNode {
   circuit: Circuit;
   /** Whether it has ever responded to this process. */
   hasResponded: boolean;
+  /** A configured URL that has never responded, and whose latest check timed out. It may still hold services. */
+  isSilent: boolean;
   /** Why its latest poll failed; '' unless it did. */
   pollError: string;
   /** Whether it has refused the gateway's client certificate, or the lack of one, since it last responded. */
@@ -188,7 +190,10 @@ export class NodePool {
     const alive = event === 'slow' ? this.nodes().filter(({ isAlive }) => isAlive) : [];
     const ejected = alive.filter((each) => each.circuit.state !== 'closed').length;
     if (event === 'slow' && ejected + 1 > alive.length * MAX_SLOW_SHARE) return false;
-    if (event === 'answered') node.hasResponded = true;
+    if (event === 'answered') {
+      node.hasResponded = true;
+      node.isSilent = false;
+    }
     const isGood = event === 'answered' || event === 'trial';
     node.circuit = step(circuit, event, nowMs, isGood ? 0 : this.#random.next());
     return circuit.state === 'closed' && node.circuit.state === 'open';
@@ -289,7 +294,7 @@ export class NodePool {
 }
 
 export function isUsable(node: PoolNode, nowMs: number): boolean {
-  return node.isAlive && admits(node.circuit, nowMs) !== 'none';
+  return node.isAlive && !node.isSilent && admits(node.circuit, nowMs) !== 'none';
 }
 
 export function isCutOff({ cutOffUntilMs, isLeader }: PoolNode, nowMs: number): boolean {
@@ -362,6 +367,7 @@ function newNode(url: string): PoolNode {
     isAlive: true,
     deaths: 0,
     hasResponded: false,
+    isSilent: false,
     pollError: '',
     refusesCertificate: false,
     refusedAtMs: Number.NEGATIVE_INFINITY,

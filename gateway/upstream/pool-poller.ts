@@ -116,12 +116,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     presence: given.isLongRunning
       ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)
       : undefined,
-    restrict: restrictToConfigured(
-      given.seeds,
-      getter(own, NOT_A_POLL),
-      fanOutWidth(given.transport),
-      given.clock,
-    ),
+    restrict: restrictToConfigured(given, getter(own, NOT_A_POLL), fanOutWidth(given.transport)),
     listConsul: createConsulLister({ ...given, width: fanOutWidth(given.transport) }),
     outage: createOutageDetector({ ...own, saved, get: getter(own) }),
   };

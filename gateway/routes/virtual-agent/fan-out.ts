@@ -63,7 +63,7 @@ export function createFanOut(
     nodes = liveAgents(pool, nowMs()),
   ) => {
     const asked = new Set(nodes.map(nameOf));
-    const ejected = pool.nodes().filter((node) => node.isAlive && node.name !== '' && !asked.has(node.name));
+    const ejected = pool.nodes().filter((node) => node.isAlive && !asked.has(nameOf(node)));
     const down = unreachable().filter((node) => !nodes.includes(node));
     const { responses, behind, superseded } = await gather(sendTo, width, nodes, request);
     const given = responses.filter((response) => response !== undefined);
