@@ -13,7 +13,7 @@ import {
   serveFromViews,
 } from './cache/read-caches.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
-import { overTransport, type Upstream } from './upstream/attempt.ts';
+import { type Attempt, overTransport, type Upstream } from './upstream/attempt.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
 import { hedging } from './upstream/hedge.ts';
 import { idempotencyKeys } from './upstream/idempotency.ts';
@@ -40,19 +40,19 @@ export interface Layers extends ReadCaches {
 /** Lists the layers from the inside out: a request enters at `cached` and leaves through the transport. */
 export function createLayers(upstream: Upstream, stores: Stores): Layers {
   const { settings } = upstream;
-  const coalescer = coalescerOf(upstream);
+  const { coalescer, hedge, limit } = runtimeLayers(upstream);
 
   // One attempt on one agent.
   const attempt = overTransport(upstream);
   const traced = settings.telemetryEndpoint === '' ? attempt : tracingAttempts(attempt);
-  const hedged = compose(traced, upstream.awaited.shortWaits, rereadAtLeader(upstream), hedging(upstream));
+  const hedged = compose(traced, upstream.awaited.shortWaits, rereadAtLeader(upstream), hedge);
 
   // One request to the pool.
   const live = compose(
     retrying(hedged, upstream),
     // Opening a write session belongs to no client's request, so it is not traced.
     idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
-    processLimit(upstream),
+    limit,
     takingTurns(settings, upstream.clock),
     // Views refresh through this stack, so the caches are created after it.
     conditionalReads(() => caches.retained),
@@ -73,8 +73,9 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   return { ...caches, coalescer, live, withFallback, cached, discovery, readHeld };
 }
 
-function coalescerOf(upstream: Upstream): Coalescer {
-  const { settings, counters, isLongRunning, poller, clock } = upstream;
+/** The layers that depend on the runtime. A Worker has few subrequests, and its requests cannot wait for each other. */
+function runtimeLayers(upstream: Upstream): { coalescer: Coalescer; hedge?: Layer<Attempt>; limit?: Layer } {
+  const { settings, counters, poller, transport, clock } = upstream;
   const options: CoalescerOptions = {
     isOn: settings.coalesce,
     authorizesAtEnd: () => poller.backend().kind === 'proconsul',
@@ -83,15 +84,12 @@ function coalescerOf(upstream: Upstream): Coalescer {
     clock,
     onShared: (by, callers) => counters.coalesced.add(by, callers),
   };
-  if (isLongRunning) return createCoalescer(options);
-  // A coalescer per request still splits long waits, and is collected with a request that the runtime cancels.
-  return {
-    layer: (next) => (request) => createCoalescer(options).layer(next)(request),
-    completeBlockingQueries: () => undefined,
-  };
-}
-
-function processLimit({ isLongRunning, transport, clock }: Upstream): Layer {
-  const limit = isLongRunning ? transport.maxConcurrency : undefined;
-  return (next) => (limit === undefined ? next : withinProcessLimit(next, limit, clock));
+  if (!upstream.isLongRunning) {
+    // A coalescer per request still splits long waits, and is collected with a request that the runtime cancels.
+    const layer: Layer = (next) => (request) => createCoalescer(options).layer(next)(request);
+    return { coalescer: { layer, completeBlockingQueries: () => undefined } };
+  }
+  const max = transport.maxConcurrency;
+  const limit: Layer = (next) => (max === undefined ? next : withinProcessLimit(next, max, clock));
+  return { coalescer: createCoalescer(options), hedge: hedging(upstream), limit };
 }

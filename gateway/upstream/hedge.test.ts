@@ -48,7 +48,7 @@ async function run(
       });
     });
   const budget = new TokenBucket({ perSecond: 1, burst: 10 });
-  const known = { pool, latencies, budget, counters, clock: env.clock, isLongRunning: true };
+  const known = { pool, latencies, budget, counters, clock: env.clock };
   const read = hedging(known)(dispatch);
   const node = pool.nodes()[0];
   if (node === undefined) throw new Error('no agents');

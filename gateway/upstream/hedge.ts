@@ -11,7 +11,7 @@ import { isCutOff, isUsable, type PoolNode } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
 import { isFailure } from './retry-rules.ts';
 
-type HedgeContext = Pick<Upstream, 'pool' | 'latencies' | 'budget' | 'counters' | 'clock' | 'isLongRunning'>;
+type HedgeContext = Pick<Upstream, 'pool' | 'latencies' | 'budget' | 'counters' | 'clock'>;
 
 /** Returns the agents for the next attempts, which it charges to the retry budget. */
 type PickMore = (request: Attempt, tried: ReadonlySet<PoolNode>) => readonly PoolNode[];
@@ -25,9 +25,8 @@ const INITIAL_HEDGE_MS = 10;
 /** Enough to reach the last of five servers. */
 const MAX_URGENT_ATTEMPTS = 7;
 
-/** Disabled on Workers, which limit subrequests. */
 export function hedging(upstream: HedgeContext): Layer<Attempt> {
-  const { pool, latencies, budget, clock, isLongRunning } = upstream;
+  const { pool, latencies, budget, clock } = upstream;
   let quickReads = 0;
   const pickMore: PickMore = ({ kind }, tried) => {
     const nowMs = clock.monotonicMs();
@@ -44,7 +43,7 @@ export function hedging(upstream: HedgeContext): Layer<Attempt> {
   };
   return (next) => (request) => {
     const delayMs = latencies.p95Ms ?? (isUrgent(request) ? INITIAL_HEDGE_MS : undefined);
-    if (!isLongRunning || delayMs === undefined || !mayHedge(request)) return next(request);
+    if (delayMs === undefined || !mayHedge(request)) return next(request);
     if (!isUrgent(request) && ++quickReads % UNHEDGED_EVERY === 0) return next(request);
     return hedged(next, request, pickMore, Math.max(MIN_HEDGE_MS, delayMs), upstream);
   };

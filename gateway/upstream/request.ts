@@ -50,8 +50,8 @@ export type Dispatch<R = PoolRequest> = (request: R) => Promise<UpstreamResponse
 export type Layer<R = PoolRequest> = (next: Dispatch<R>) => Dispatch<R>;
 
 /** @param layers innermost first */
-export function compose<R>(innermost: Dispatch<R>, ...layers: readonly Layer<R>[]): Dispatch<R> {
-  return layers.reduce((next, layer) => layer(next), innermost);
+export function compose<R>(innermost: Dispatch<R>, ...layers: (Layer<R> | undefined)[]): Dispatch<R> {
+  return layers.reduce<Dispatch<R>>((next, layer) => layer?.(next) ?? next, innermost);
 }
 
 /** Builds a gateway-originated GET. */
