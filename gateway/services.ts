@@ -82,6 +82,13 @@ export interface Services extends Omit<Runtime, 'name'>, Upstream, Layers {
   stop(): Promise<void>;
 }
 
+/** The services that a long-running process and a Worker build differently. */
+interface RuntimeParts {
+  readonly callers?: CallerTable;
+  readonly changes: Changes;
+  prometheusRoute(create: (read: ReadFromView, concurrency: number) => PrometheusRoute): PrometheusRoute;
+}
+
 const MAX_WATCHED_TOPICS = 10_000;
 /** How long a topic outlives its last stream, so that a reconnecting client resumes without a gap. */
 const WATCH_LINGER_MS = 120_000;
@@ -89,19 +96,19 @@ const WATCH_LINGER_MS = 120_000;
 /** Starts no timer and no I/O, so it may run in a Worker's global scope. */
 export function createServices(runtime: Runtime): Services {
   const upstream = createUpstream(runtime);
-  const { isLongRunning, clock } = upstream;
+  const { clock } = upstream;
   const { busy, certificateLeftMs, descriptors, heldElsewhere } = runtime;
   const layers = createLayers(upstream, runtime);
   const { live, coalescer } = layers;
-  const changes = changesOf(live, upstream, layers);
+  const partsOf = upstream.isLongRunning ? processParts : workerParts;
+  const { callers, changes, prometheusRoute } = partsOf(upstream, layers, runtime);
   const inFlight = createGauge(upstream);
   const reporter = new MemberReporter(live, upstream);
   const { reportEvent } = reporter;
   const agents = {
     sendTo: sendingTo(live),
-    virtualAgent: virtualAgentOf(live, upstream, layers, reportEvent, runtime.logger),
+    virtualAgent: virtualAgentOf(upstream, layers, reportEvent, runtime.logger),
   };
-  const callers = isLongRunning ? callerTableOf(runtime, upstream) : undefined;
   const holds = createHolds({ ...upstream, ...agents, reportEvent, heldElsewhere, logger: runtime.logger });
   let reports: Timer | undefined;
   let faultWatch: OwnFaults | undefined;
@@ -135,12 +142,11 @@ export function createServices(runtime: Runtime): Services {
     }),
     ...agents,
     holds,
-    watch: (request) =>
-      (isLongRunning ? changes : changesOf(invocationReads(live, upstream), upstream, layers)).open(request),
-    prometheusTargets: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
+    watch: changes.open,
+    prometheusTargets: prometheusRoute((read, concurrency) =>
       createServiceDiscovery(read, prometheusLog, concurrency, checkAnonymous),
     ),
-    prometheusHealth: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
+    prometheusHealth: prometheusRoute((read, concurrency) =>
       createHealthMetrics({ read, concurrency, live, poller: upstream.poller, clock }),
     ),
     resolvers: createDnsResolvers(layers.discovery, upstream, runtime.logger.named('dns')),
@@ -173,47 +179,55 @@ export function createServices(runtime: Runtime): Services {
   };
 }
 
-/** The dispatcher for one Workers invocation that makes many reads. */
-function invocationReads(live: Dispatch, { transport, poller, clock }: Upstream): Dispatch {
-  const limited = withinInvocationLimit(live, transport.maxConcurrency ?? Number.POSITIVE_INFINITY, clock);
-  return lacks(poller.backend(), OPERATIONS.internalBatch.origin) ? limited : batchReads(limited, clock);
+/** All requests share the watched topics and the views. */
+function processParts(upstream: Upstream, layers: Layers, { ownsEventLoop }: Runtime): RuntimeParts {
+  const { clock, counters, settings } = upstream;
+  const callers = new CallerTable(clock, (requests) => counters.delayed.add('waited', requests));
+  callers.scheduler.isSlicing = ownsEventLoop === true;
+  callers.scheduler.isSharing = ownsEventLoop === true && settings.shareCapacity;
+  const changes = changesOf(layers.live, upstream, layers, WATCH_LINGER_MS);
+  return { callers, changes, prometheusRoute: (create) => create(layers.readHeld, CONCURRENCY) };
 }
 
-function prometheusRouteOf(
-  live: Dispatch,
-  upstream: Upstream,
-  layers: Layers,
-  create: (read: ReadFromView, concurrency: number) => PrometheusRoute,
-): PrometheusRoute {
-  if (upstream.isLongRunning) return create(layers.readHeld, CONCURRENCY);
-  return async (request) => {
-    // Workers cannot share a validation in progress, so each read would otherwise spend a subrequest on its own.
-    const validatedMs = upstream.clock.monotonicMs();
-    await layers.tokens.since(request);
-    const discover = layers.discoveryFallback.layer(invocationReads(live, upstream));
-    const read = (target: string, headers: HeaderList) => {
-      const validated: PoolRequest & Caller = { ...internalRead(target, headers), validatedMs };
-      return discover(validated);
-    };
-    return create(read, MAX_BATCH_READS)(request);
+/** Each invocation makes its own reads, in batches and within its limit on connections. */
+function workerParts(upstream: Upstream, layers: Layers): RuntimeParts {
+  const { transport, poller, clock } = upstream;
+  const { maxConcurrency = Number.POSITIVE_INFINITY } = transport;
+  const invocationReads = (): Dispatch => {
+    const limited = withinInvocationLimit(layers.live, maxConcurrency, clock);
+    return lacks(poller.backend(), OPERATIONS.internalBatch.origin) ? limited : batchReads(limited, clock);
+  };
+  const open: Changes['open'] = (request) => changesOf(invocationReads(), upstream, layers, 0).open(request);
+  return {
+    changes: { open, size: () => ({ feeds: 0, streams: 0, bytes: 0 }), stop: () => undefined },
+    prometheusRoute: (create) => async (request) => {
+      // Workers cannot share a validation in progress, so each read would otherwise spend a subrequest on its own.
+      const validatedMs = clock.monotonicMs();
+      await layers.tokens.since(request);
+      const discover = layers.discoveryFallback.layer(invocationReads());
+      const read = (target: string, headers: HeaderList) => {
+        const validated: PoolRequest & Caller = { ...internalRead(target, headers), validatedMs };
+        return discover(validated);
+      };
+      return create(read, MAX_BATCH_READS)(request);
+    },
   };
 }
 
-function changesOf(live: Dispatch, upstream: Upstream, { tokens }: Layers): Changes {
+function changesOf(live: Dispatch, upstream: Upstream, { tokens }: Layers, lingerMs: number): Changes {
   return createChanges({
     ...upstream,
     dispatch: live,
     tokens,
     maxFeeds: MAX_WATCHED_TOPICS,
     maxBytes: upstream.settings.viewBytes,
-    lingerMs: upstream.isLongRunning ? WATCH_LINGER_MS : 0,
+    lingerMs,
   });
 }
 
 function virtualAgentOf(
-  live: Dispatch,
   upstream: Upstream,
-  { tokens, withFallback }: Layers,
+  { live, tokens, withFallback }: Layers,
   reportEvent: ReportEvent,
   logger: Logger,
 ): Dispatch {
@@ -225,11 +239,4 @@ function virtualAgentOf(
     logger,
     tokens,
   });
-}
-
-function callerTableOf({ ownsEventLoop }: Runtime, { clock, counters, settings }: Upstream): CallerTable {
-  const table = new CallerTable(clock, (requests) => counters.delayed.add('waited', requests));
-  table.scheduler.isSlicing = ownsEventLoop === true;
-  table.scheduler.isSharing = ownsEventLoop === true && settings.shareCapacity;
-  return table;
 }
