@@ -28,8 +28,8 @@ export interface PollOptions {
   readonly cluster?: ClusterChoice;
   /** The gateway's own token; '' for none. */
   readonly token: string;
-  /** False where a request may not wait for another request's work (Workers). */
-  readonly isLongRunning: boolean;
+  /** Undefined on Workers, which do not poll in the background. */
+  readonly presence?: Presence | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -46,8 +46,6 @@ export interface Polling extends PollOptions {
   readonly outage: OutageDetector;
   readonly roundTrips: RoundTrips;
   readonly survey: ClusterSurvey | undefined;
-  /** Undefined on Workers, which do not poll in the background. */
-  readonly presence: Presence | undefined;
 }
 
 const POLL_TIMEOUT_MS = 2000;
@@ -62,9 +60,10 @@ const CERTIFICATE_ALERT = /alert (?:(?:bad|unsupported) certificate|certificate 
  * Polls the leader, then the other agents, until a listing shows a leader. A partitioned agent sees none and
  * must not override the majority's view. Slow agents are awaited only if no other agent responds.
  *
+ * @param open the polls that outlast a call. Without it, as on Workers, each agent is awaited in turn.
  * @returns the first listing with a leader, otherwise the first listing, if any
  */
-export async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
+export async function pollAgents(options: Polling, open?: PendingPolls): Promise<PoolListing | undefined> {
   const { pool, clock } = options;
   let fallback: PoolListing | undefined;
   const tried = new Set<PoolNode>();
@@ -73,14 +72,14 @@ export async function pollAgents(options: Polling, open: PendingPolls): Promise<
     const node = pool.pick({ kind: 'leader' }, tried, clock.monotonicMs(), Number.POSITIVE_INFINITY);
     if (node === undefined) break;
     tried.add(node);
-    if (open.has(node)) continue;
-    const listing = await (options.isLongRunning ? pollBriefly : startPoll)(node, options, open);
+    if (open?.has(node)) continue;
+    const listing = await (open ? pollBriefly(node, options, open) : pollAgent(node, options));
     if (listing?.hasLeader) return listing;
     options.outage.suspect();
     if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
     if (listing !== undefined && node.role === 'client' && ++clients >= MAX_POLLED_CLIENTS) break;
   }
-  for (const polled of fallback === undefined ? [...open.values()] : []) {
+  for (const polled of open && fallback === undefined ? [...open.values()] : []) {
     const listing = await polled;
     if (listing?.hasLeader) return listing;
     fallback ??= listing;
@@ -95,13 +94,9 @@ export function pollBriefly(
   open: PendingPolls,
 ): Promise<PoolListing | undefined> {
   const limitMs = HEDGE_AFTER_MS + options.roundTrips.allowanceMs(node);
-  return resultWithin(options.clock, startPoll(node, options, open), limitMs, undefined);
-}
-
-function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
   const polled = pollAgent(node, options).finally(() => open.delete(node));
   open.set(node, polled);
-  return polled;
+  return resultWithin(options.clock, polled, limitMs, undefined);
 }
 
 async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {

@@ -4,7 +4,7 @@
  */
 
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
-import { type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
+import { type Random, repeat, type Timer } from '../../shared/env.ts';
 import { UNKNOWN_BACKEND } from '../../shared/model/api/support.ts';
 import type { HeaderList } from '../http/message.ts';
 import {
@@ -25,7 +25,6 @@ import { createConsulLister } from './consul-listing.ts';
 import { abandonRequests, CUT_OFF_MS, isCutOff, isUsable, type PoolNode } from './node-pool.ts';
 import { createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import type { PoolListing } from './pool-listing.ts';
-import { Presence } from './presence.ts';
 import type { ProductChoice } from './product-choice.ts';
 import { connectionLimitText } from './refused-connection.ts';
 import { RoundTrips } from './round-trips.ts';
@@ -64,14 +63,16 @@ export interface PoolPoller extends OutageState, Pick<OutageDetector, 'isReporte
 
 export interface PoolPollerOptions extends PollOptions {
   readonly pollMs: number;
+  /** False where a request may not wait for another request's work (Workers). */
+  readonly isLongRunning: boolean;
   /** Also reaches Proconsul's other clusters. Without permission to list the pool, a survey needs it to find their leaders. */
   readonly unfenced?: Transport;
   readonly product?: ProductChoice;
   readonly awaited?: AwaitedServices;
   /** Keeps the listing across restarts. */
   readonly store?: PoolStore | undefined;
-  /** Identifies this process to the leader. Default: a random name. */
-  readonly name?: string | undefined;
+  /** Starts the probes that run for as long as the poller does. */
+  readonly startProbes?: () => Timer;
   /** Another process of this gateway logs what concerns all of them. */
   readonly isSecondaryProcess?: boolean | undefined;
   readonly random: Random;
@@ -113,9 +114,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     onRefused: (url) => {
       refusal = { text: connectionLimitText(url) };
     },
-    presence: given.isLongRunning
-      ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)
-      : undefined,
     restrict: restrictToConfigured(given, getter(own, NOT_A_POLL), fanOutWidth(given.transport)),
     listConsul: createConsulLister({ ...given, width: fanOutWidth(given.transport) }),
     outage: createOutageDetector({ ...own, saved, get: getter(own) }),
@@ -127,6 +125,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let hasLoggedConsul = false;
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
+  let probes: Timer | undefined;
   let isStarted = false;
   /** Stopping closes the transport, which fails a poll in flight. On Workers, the poller is never started. */
   let isStopped = false;
@@ -175,10 +174,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     }
     const earlierRejections = rejections;
     const earlierRefusal = refusal;
-    const listing =
-      (isLeaderDoubted && (await askFollower())) ||
-      (await pollAgents(options, options.isLongRunning ? open : new Map()));
-    if (!listing?.hasLeader && (await survey(false))) return poll();
+    const listing = (isLeaderDoubted && (await askFollower())) || (await mode.list());
+    if (!listing?.hasLeader && (await mode.survey(false))) return poll();
     isTokenRejected = listing === undefined && rejections > earlierRejections;
     limitError = listing?.hasLeader || refusal === earlierRefusal ? undefined : refusal?.text;
     if (listing === undefined) {
@@ -216,23 +213,15 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       logger.info('agent left the pool', { url });
       transport.forget(url);
     }
-    // Probe recovering agents before they receive client requests.
-    if (options.isLongRunning)
-      for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
+    mode.probe();
     noteConsul(listing);
     noteLeader(pool.lastKnownLeader());
     noteUnreachable(new Set(pool.unreachable()));
-    if (hasLeader) await survey(true);
+    if (hasLeader) await mode.survey(true);
   };
-  /** Runs in the background, except on Workers. @returns whether the gateway has already moved to another cluster */
-  const survey = async (isLed: boolean): Promise<boolean> => {
-    const hasMoved = Promise.all([options.survey?.runIfDue(isLed), reviewProduct(isLed)]).then((moves) =>
-      moves.includes(true),
-    );
-    if (!options.isLongRunning) return hasMoved;
-    void hasMoved.then((isDue) => isDue && nudge());
-    return false;
-  };
+  /** @returns whether the gateway has moved to another cluster */
+  const survey = async (isLed: boolean): Promise<boolean> =>
+    (await Promise.all([options.survey?.runIfDue(isLed), reviewProduct(isLed)])).includes(true);
   const reviewProduct = async (isLed: boolean): Promise<boolean> => {
     if (!(await product?.reviewIfDue(isLed))) return false;
     awaited?.expectFormerIndexes();
@@ -285,14 +274,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     const pollMs = options.pollMs * (0.8 + 0.4 * random.next());
     return isElecting() ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
   };
-  const refresh = (): Promise<void> => {
-    if (!options.isLongRunning) return poll().catch(ignoreOverLimit);
-    running ??= poll().finally(() => {
-      running = undefined;
-      schedule(nextPollMs());
-    });
-    return running;
-  };
   const restore = async (): Promise<void> => {
     if (saved === undefined) return;
     const [agents, outageUntilMs] = await Promise.all([saved.load(), saved.loadOutage()]);
@@ -316,6 +297,37 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (waitMs <= 0) void refresh();
     else schedule(waitMs);
   };
+  const inBackground = {
+    refresh: (): Promise<void> => {
+      running ??= poll().finally(() => {
+        running = undefined;
+        schedule(nextPollMs());
+      });
+      return running;
+    },
+    refreshIfStale: (): Promise<void> | undefined =>
+      latest !== undefined || outage.isOutage() ? undefined : outage.waitFor(refresh(), FIRST_LISTING_MS),
+    list: () => pollAgents(options, open),
+    survey: async (isLed: boolean): Promise<boolean> => {
+      void survey(isLed).then((hasMoved) => hasMoved && nudge());
+      return false;
+    },
+    // Probe recovering agents before they receive client requests.
+    probe: (): void => {
+      for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
+    },
+  };
+  /** On Workers, each request makes and awaits the polls that it needs. */
+  const inRequests: typeof inBackground = {
+    refresh: () => poll().catch(ignoreOverLimit),
+    refreshIfStale: () =>
+      latest !== undefined && clock.monotonicMs() - startedAtMs <= options.pollMs ? undefined : refresh(),
+    list: () => pollAgents(options),
+    survey,
+    probe: () => undefined,
+  };
+  const mode = given.isLongRunning ? inBackground : inRequests;
+  const { refresh, refreshIfStale } = mode;
   const doubtLeader = (): void => {
     isLeaderDoubted = true;
     nudge();
@@ -332,15 +344,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       watch = repeat(clock, HELD_MS + roundTrips.distanceMs(leader), doubtLeader);
       return endWatch;
     },
-    refreshIfStale: () => {
-      if (options.isLongRunning)
-        return latest !== undefined || outage.isOutage()
-          ? undefined
-          : outage.waitFor(refresh(), FIRST_LISTING_MS);
-      return latest !== undefined && clock.monotonicMs() - startedAtMs <= options.pollMs
-        ? undefined
-        : refresh();
-    },
+    refreshIfStale,
     commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
     isTokenRejected: () => isTokenRejected,
@@ -356,12 +360,14 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       isStarted = true;
       void restore();
       void refresh();
+      probes ??= given.startProbes?.();
     },
     stop: () => {
       isStarted = false;
       isStopped = true;
       outage.stop();
       timer?.cancel();
+      probes?.cancel();
     },
   };
 }

@@ -3,7 +3,7 @@
 import { TokenBucket } from '../../shared/async/token-bucket.ts';
 import { RELAYED } from '../../shared/consumers/header.ts';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
-import { type Env, randomUuid, type Timer } from '../../shared/env.ts';
+import { type Env, randomUuid } from '../../shared/env.ts';
 import { withGroup } from '../../shared/floating/gateway-route.ts';
 import type { Logger } from '../../shared/log.ts';
 import { createCounters } from '../counters.ts';
@@ -14,7 +14,8 @@ import { ClusterChoice } from './cluster-choice.ts';
 import { RecentLatencies } from './latencies.ts';
 import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
-import { createPoolPoller } from './pool-poller.ts';
+import { createPoolPoller, type PoolPoller } from './pool-poller.ts';
+import { Presence } from './presence.ts';
 import { ProductChoice } from './product-choice.ts';
 import { RETRY_BUDGET } from './resumptions.ts';
 import { type PoolStore, type Transport, withLookupMark } from './transport.ts';
@@ -70,7 +71,7 @@ export function createUpstream({
     pool,
   };
   transport.usePool?.(common.pool, store);
-  const poller = createPoolPoller({
+  const poller: PoolPoller = createPoolPoller({
     ...common,
     unfenced,
     product,
@@ -78,27 +79,17 @@ export function createUpstream({
     discovery,
     pollMs,
     token,
-    name,
+    presence: isLongRunning ? new Presence(name, pollMs) : undefined,
+    startProbes: () => startLeaderProbes({ ...common, poller, get, maxBlockingQueries, logger: log }),
     isSecondaryProcess,
     store,
     logger: log,
   });
   const get = getter({ token, transport, roundTrips: poller.roundTrips });
-  let probes: Timer | undefined;
   return {
     ...common,
     settings,
-    poller: {
-      ...poller,
-      start: () => {
-        poller.start();
-        probes ??= startLeaderProbes({ ...common, poller, get, maxBlockingQueries, logger: log });
-      },
-      stop: () => {
-        poller.stop();
-        probes?.cancel();
-      },
-    },
+    poller,
     name,
     mode: givenName === undefined ? 'embedded' : 'standalone',
     counters: createCounters(),
