@@ -11,7 +11,7 @@ export interface Bystander extends Disposable {
   /** Discards the results of the requests that overlap with `work`. */
   excusing(work: () => Promise<void>): Promise<void>;
   /** Waits for the requests so far, prints their failures, and forgets them. */
-  take(): Promise<{ readonly failures: number; readonly maxMs: number }>;
+  take(): Promise<{ readonly failures: number; readonly p99Ms: number; readonly maxMs: number }>;
 }
 
 interface Result {
@@ -54,7 +54,9 @@ export function startBystander(url: URL, token: string, keepAlive = false): Byst
       const failures = counted.flatMap(({ failure }) => failure ?? []);
       for (const [text, { length }] of Map.groupBy(failures, String))
         console.error(`  the bystander failed ${length} times: ${text}`);
-      return { failures: failures.length, maxMs: Math.max(0, ...counted.map(({ tookMs }) => tookMs)) };
+      const sortedMs = counted.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
+      const atRank = (share: number) => sortedMs[Math.ceil(share * sortedMs.length) - 1] ?? 0;
+      return { failures: failures.length, p99Ms: atRank(0.99), maxMs: atRank(1) };
     },
     [Symbol.dispose]: () => clearInterval(timer),
   };

@@ -21,6 +21,8 @@ export interface MonitoredOptions {
   /** For Consul and nginx. */
   readonly maxConnections: number;
   readonly gatewayProcesses: string;
+  /** Measures Proconsul's event-loop turns, which costs each a few microseconds. */
+  readonly probesTurns?: boolean;
 }
 
 /** The gateway or nginx. */
@@ -39,6 +41,8 @@ export interface MonitoredCluster extends Omit<TargetsCluster, 'pids'> {
   pids(): readonly number[];
   /** How often the gateway has logged that no server responds. */
   outages(): number;
+  /** The CPU time of the longest event-loop turn since the last call, by role. Turns under 10 ms count as 0. */
+  takeLongestTurnsMs(): ReadonlyMap<string, number>;
 }
 
 const GATEWAY_SETTINGS = [
@@ -55,6 +59,8 @@ const PARTS = {
     /^(encrypt|telemetry|resume_ttl_on_listen|undo_window|autopilot|snapshot_agent|GATEWAY_(?!NODES|TOKEN)\w+)$/,
 };
 const OUTAGE = /no server responds;|failed to list the pool/g;
+const TURN_PROBE = new URL('./turn-probe.mjs', import.meta.url);
+const TURN = /event-loop turn: (\d+) ms/g;
 
 export async function startMonitoredCluster(
   options: MonitoredOptions,
@@ -62,10 +68,16 @@ export async function startMonitoredCluster(
 ): Promise<MonitoredCluster> {
   const { consul, isSecured, release } = options;
   let outages = 0;
-  const onOutput = (_: string, text: string): void => {
+  const isProbed = options.probesTurns === true && consul === undefined;
+  const noTurns = () => new Map(isProbed ? ['gateway', 'agents'].map((role) => [role, 0]) : []);
+  let turnsMs = noTurns();
+  const onOutput = (name: string, text: string): void => {
     outages += text.match(OUTAGE)?.length ?? 0;
+    const role = name === 'gateway' ? name : 'agents';
+    for (const [, ms] of text.matchAll(TURN)) turnsMs.set(role, Math.max(turnsMs.get(role) ?? 0, Number(ms)));
   };
-  const cluster = cleanup.use(new LocalCluster({ consul, release, onOutput }));
+  const env = isProbed ? { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --import ${TURN_PROBE}` } : {};
+  const cluster = cleanup.use(new LocalCluster({ consul, release, env, onOutput }));
   const settings = consul === undefined ? {} : consulSettings(options);
   await cluster.add({ isSecured, servers: 3, clients: 2, hasGateway: false, settings });
   const { agents, clients, servers, token } = cluster;
@@ -93,6 +105,11 @@ export async function startMonitoredCluster(
     caFile: hasTls(options) ? clientFile(cluster, 'ca.pem') : undefined,
     pids: () => [...agents.map(({ process }) => process.pid), ...frontEnd.pids()],
     outages: () => outages,
+    takeLongestTurnsMs() {
+      const taken = turnsMs;
+      turnsMs = noTurns();
+      return taken;
+    },
   };
 }
 

@@ -126,6 +126,7 @@ async function register(workload: Workload, port: number, connections: number): 
 export async function discover(workload: Workload, options: DiscoveryOptions): Promise<void> {
   const { cluster, report, targets, token } = workload;
   const [firstTerm, earlierOutages] = [await raftTerm(cluster), cluster.outages()];
+  cluster.takeLongestTurnsMs();
   await using cleanup = new AsyncDisposableStack();
   const bystander = cleanup.use(
     startBystander(new URL('/v1/health/service/host-0', cluster.frontEnd.url), workload.bystanderToken),
@@ -142,7 +143,11 @@ export async function discover(workload: Workload, options: DiscoveryOptions): P
   const endStep = async (step: string) => {
     const taken = await bystander.take();
     failures += taken.failures;
-    report.set(`${step}: slowest lookup, ms`, taken.maxMs);
+    report.set(`${step}: p99 of lookups, ms`, taken.p99Ms).set(`${step}: slowest lookup, ms`, taken.maxMs);
+    for (const [role, ms] of cluster.takeLongestTurnsMs())
+      report.set(`${step}: longest turn, ${role}, ms`, ms);
+    for (const [name, value] of report)
+      if (name.startsWith(step)) console.error(`    ${name}: ${value.toFixed(1)}`);
   };
   /** Waits until both servers have all targets, and have counted something once more for each. */
   const secondsUntilEach = (counter: 'updates' | 'requests', before: readonly Discovery[]) =>
@@ -152,10 +157,11 @@ export async function discover(workload: Workload, options: DiscoveryOptions): P
       ),
     );
   const openWatches = async (step: string, before: readonly Discovery[]) => {
-    const startUs = cpuUs(cluster.pids());
+    const [startUs, frontEndUs] = [cpuUs(cluster.pids()), cpuUs(cluster.frontEnd.pids())];
     report.set(`${step}: time to discovery, s`, await secondsUntilEach('updates', before));
     await watchFor(OPENING_MS);
     report.set(`${step}: CPU time, s`, (cpuUs(cluster.pids()) - startUs) / 1e6);
+    report.set(`${step}: of the gateway or nginx, s`, (cpuUs(cluster.frontEnd.pids()) - frontEndUs) / 1e6);
     await endStep(step);
   };
 
@@ -258,5 +264,5 @@ export async function secondsUntil(what: string, isDone: () => Promise<boolean>)
 }
 
 export function printRow(name: string, cells: readonly string[]): void {
-  console.log(name.padEnd(38) + cells.map((cell) => cell.padStart(11)).join(''));
+  console.log(name.padEnd(44) + cells.map((cell) => cell.padStart(11)).join(''));
 }

@@ -4,15 +4,16 @@
  * their watches and a restart of the gateway, while a bystander opens new connections. Linux only.
  *
  * npm run bench:targets -- [--targets 1000] [--mode open] [--seconds 120] [--connections 16]
- *   [--consul PROGRAM | --baseline RELEASE] [--exporter PROGRAM] [--processes 1] [--steady | --without PART|each]
+ *   [--consul PROGRAM] [--baseline RELEASE] [--busy] [--exporter PROGRAM] [--processes 1] [--steady | --without PART|each]
  *
  * By default it runs 1,000 and 10,000 targets in the mode `secured`, with the settings from `init` and HTTPS.
  * `--consul` repeats each run with Consul, behind nginx if that is installed, and `--baseline` with an earlier
- * release, which runs at the same time.
+ * release. That runs at the same time, which is fairer for CPU time and distorts latency. With both flags, all three run in turn.
+ * `--busy` lets a busy loop compete for each core.
  * `--exporter` names consul_exporter, and measures scrapes of health metrics instead of discovery: the gateway's
  * endpoint for Proconsul, the exporter for Consul. Scrapes are uncompressed, 15 s apart, and must contain every instance.
  * `--processes 0` gives the gateway one process per core.
- * `--steady` measures only the steady state, with all products at once, and allows both `--consul` and `--baseline`.
+ * `--steady` measures only the steady state, with all products at once.
  * At 10,000 targets, Consul beside two other clusters saturates two cores.
  * `--without` measures how much of the steady state's usage a part costs: tls, acls, settings,
  * second-prometheus, handshakes or watches. It may be repeated. Two parts take five minutes per product.
@@ -22,6 +23,8 @@
  * It exits with status 1 if this build loses a target, fails a request outside the restart, or has an outage or election.
  */
 
+import { availableParallelism } from 'node:os';
+import { Worker } from 'node:worker_threads';
 import { findPrometheus } from '../../test/e2e/tools.ts';
 import { baselineBuild } from '../../test/releases.ts';
 import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
@@ -49,6 +52,7 @@ const flags = parseFlags({
   consul: { type: 'string' },
   baseline: { type: 'string' },
   exporter: { type: 'string' },
+  busy: { type: 'boolean' },
   steady: { type: 'boolean' },
   without: { type: 'string', multiple: true },
 });
@@ -57,8 +61,6 @@ const steadyMs = positiveInteger('seconds', flags.seconds) * 1000;
 const connections = positiveInteger('connections', flags.connections);
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
   exitWithUsageError('--mode must be open or secured');
-if (flags.consul !== undefined && flags.baseline !== undefined && !flags.steady)
-  exitWithUsageError('give either --consul or --baseline');
 if (flags.exporter !== undefined && flags.baseline !== undefined)
   exitWithUsageError('give either --exporter or --baseline');
 const parts = flags.without?.flatMap((name) =>
@@ -80,21 +82,26 @@ if (flags.consul !== undefined && !isNginxInstalled())
     "nginx is not installed (set NGINX to its path): Prometheus asks one of Consul's servers, which is not restarted",
   );
 
+if (flags.busy)
+  for (let core = 0; core < availableParallelism(); core++) new Worker('for (;;);', { eval: true }).unref();
+
 for (const targets of sizes) {
   if (isSteadyOnly) {
     await compareSteadyStates(targets);
     continue;
   }
   for (const mode of flags.mode) {
-    const [own, peer] = await measureBoth(targets, mode === 'secured');
-    printRow(`${targets} targets, ${mode}`, ['Proconsul', flags.baseline ?? 'Consul', 'ratio']);
+    const [own, ...peers] = await measureAll(targets, mode === 'secured');
+    const names = [flags.baseline, flags.consul && 'Consul'].flatMap((name) => (name ? [name, 'ratio'] : []));
+    printRow(`${targets} targets, ${mode}`, ['Proconsul', ...names]);
     for (const [name, value] of own) {
-      const other = peer?.get(name);
-      printRow(`  ${name}`, [
-        value.toFixed(1),
-        other?.toFixed(1) ?? '-',
-        other ? (value / other).toFixed(value < other / 10 ? 3 : 2) : '-',
-      ]);
+      const comparisons = peers
+        .map((peer) => peer.get(name))
+        .flatMap((other) => [
+          other?.toFixed(1) ?? '-',
+          other ? (value / other).toFixed(value < other / 10 ? 3 : 2) : '-',
+        ]);
+      printRow(`  ${name}`, [value.toFixed(1), ...comparisons]);
     }
     if (Object.values(FAULTS).some((name) => (own.get(name) ?? 0) !== 0)) process.exitCode = 1;
   }
@@ -119,13 +126,18 @@ async function compareSteadyStates(targets: number): Promise<void> {
     await printSubtraction(name, parts, { ...options, ...product });
 }
 
-/** Two releases run at the same time, because the machine's speed varies by more than they differ. */
-async function measureBoth(targets: number, isSecured: boolean): Promise<[Report, Report?]> {
-  if (release === undefined) {
-    const peer = flags.consul && (await measure(targets, isSecured, { consul: flags.consul }));
-    const own = await measure(targets, isSecured, {});
-    return peer ? [own, peer] : [own];
-  }
+/** @returns the reports of this build, the baseline and Consul, as far as they are wanted */
+async function measureAll(targets: number, isSecured: boolean): Promise<[Report, ...Report[]]> {
+  const { consul } = flags;
+  if (release !== undefined && consul === undefined) return measureBothReleases(targets, isSecured);
+  const ofConsul = consul === undefined ? [] : [await measure(targets, isSecured, { consul })];
+  const own = await measure(targets, isSecured, {});
+  const ofBaseline = release === undefined ? [] : [await measure(targets, isSecured, { release })];
+  return [own, ...ofBaseline, ...ofConsul];
+}
+
+/** They run at the same time, because the machine's speed varies by more than they differ. */
+async function measureBothReleases(targets: number, isSecured: boolean): Promise<[Report, Report]> {
   const { promise: bothReady, resolve } = Promise.withResolvers<void>();
   let waiting = 0;
   const beforeSteady = () => {
@@ -151,7 +163,15 @@ async function measure(
   console.error(`  … starting ${consul ?? release?.root ?? 'Proconsul'}`);
   await using cleanup = new AsyncDisposableStack();
   const workload = await startWorkload(
-    { consul, release, isSecured, targets, connections, gatewayProcesses: flags.processes },
+    {
+      consul,
+      release,
+      isSecured,
+      targets,
+      connections,
+      gatewayProcesses: flags.processes,
+      probesTurns: true,
+    },
     cleanup,
   );
   if (flags.exporter !== undefined) {
