@@ -2,7 +2,7 @@
 
 import type { Duplex } from 'node:stream';
 import { Agent, type buildConnector } from 'undici';
-import { BurstPacer } from '../../shared/async/burst-pacer.ts';
+import { BurstPacer, TURN_BATCH } from '../../shared/async/burst-pacer.ts';
 import { Slots } from '../../shared/collections/slots.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -65,11 +65,6 @@ const READS_PER_BATCH = 16;
 const WRITES_PER_BATCH = 32;
 /** Blocking queries leave these to short requests and to the polls of the pool. */
 const RESERVED_STREAMS = 384;
-/**
- * Thousands of blocking queries can end at once, and each response then passes through all layers. In one event-loop
- * turn that takes seconds, and a new client needs several turns.
- */
-const WATCH_RESPONSES_PER_TURN = 256;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -109,7 +104,8 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const sentHeads = new WeakMap<HeaderList, string>();
   const parseHeaders = headerParser();
   const deadlines = new Slots<Deadline>();
-  const watchResponses = new BurstPacer(WATCH_RESPONSES_PER_TURN);
+  // Thousands can end at once. Pausing the connection instead would delay short requests, and misdate the responses.
+  const watchResponses = new BurstPacer(TURN_BATCH);
   let timer: Timer | undefined;
   let timerDueMs = Number.POSITIVE_INFINITY;
 

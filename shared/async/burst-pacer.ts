@@ -2,6 +2,9 @@
 
 import type { Clock } from '../env.ts';
 
+/** The requests, cancellations or responses of one source that are handled before other work gets a turn. They take 5 to 10 ms. */
+export const TURN_BATCH = 64;
+
 /** Invariant: a batch is scheduled while `#started` is positive. Each request has at most one entry in `#waiting`. */
 export class BurstPacer {
   readonly #batchSize: number;
@@ -24,21 +27,22 @@ export class BurstPacer {
 
   /** Runs the work at once, unless the current batch is full. */
   run(work: () => void): void {
-    if (this.#take()) work();
+    if (this.take()) work();
     else this.#waiting.push(work);
   }
 
-  /** Runs one piece of waiting work ahead of its batch, out of order. */
+  /** Runs the oldest waiting work ahead of its batch. */
   runOneEarly(): void {
-    this.#waiting.pop()?.();
+    this.#waiting.shift()?.();
   }
 
   /** @returns undefined if the work fits into the current batch, otherwise a promise for a later one */
   admit(): Promise<void> | undefined {
-    return this.#take() ? undefined : new Promise((resolve) => this.#waiting.push(resolve));
+    return this.take() ? undefined : new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  #take(): boolean {
+  /** Takes a place in the current batch, if it has one. */
+  take(): boolean {
     if (this.#started >= this.#batchSize) return false;
     if (this.#started++ === 0) this.#schedule(this.#nextBatch);
     return true;

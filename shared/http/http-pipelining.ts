@@ -1,5 +1,7 @@
 /** Sequential handling of pipelined HTTP/1.1 requests. */
 
+import { TURN_BATCH } from '../async/burst-pacer.ts';
+
 /** The required subsets of node:http's socket and response. */
 interface Socket {
   pause(): unknown;
@@ -22,13 +24,15 @@ interface Pipeline {
   /** The connection's most recent response, whether active or queued. */
   last: Response;
   waiting: number;
+  /** The requests that have arrived before the previous response was closed. */
+  pipelined: number;
   /** Pauses the socket again if other code resumes it. */
   readonly hold: () => void;
 }
 
 /**
  * Handles a connection's requests one at a time (RFC 9112 §9.3.2), so responses do not pile up for a client
- * that does not read them. Without pipelining, the cost is one map lookup.
+ * that does not read them. After each batch, they wait for the next event-loop turn. Without pipelining, the cost is one map lookup.
  */
 export function inOrder<Incoming extends { readonly socket: Socket }, Outgoing extends Response>(
   onRequest: (incoming: Incoming, outgoing: Outgoing) => void,
@@ -38,12 +42,15 @@ export function inOrder<Incoming extends { readonly socket: Socket }, Outgoing e
     const { socket } = incoming;
     const pipeline = pipelines.get(socket);
     if (pipeline === undefined) {
-      pipelines.set(socket, { last: outgoing, waiting: 0, hold: () => socket.pause() });
+      pipelines.set(socket, { last: outgoing, waiting: 0, pipelined: 0, hold: () => socket.pause() });
       return onRequest(incoming, outgoing);
     }
     const before = pipeline.last;
     pipeline.last = outgoing;
-    if (before.writableEnded || before.closed) return onRequest(incoming, outgoing);
+    if (before.closed) return onRequest(incoming, outgoing);
+    const serve = () => outgoing.destroyed || onRequest(incoming, outgoing);
+    const start = ++pipeline.pipelined % TURN_BATCH === 0 ? () => setImmediate(serve) : serve;
+    if (before.writableEnded) return void start();
     if (++pipeline.waiting === MAX_WAITING) {
       socket.on('resume', pipeline.hold);
       socket.pause();
@@ -53,7 +60,7 @@ export function inOrder<Incoming extends { readonly socket: Socket }, Outgoing e
         socket.off('resume', pipeline.hold);
         socket.resume();
       }
-      if (!outgoing.destroyed) onRequest(incoming, outgoing);
+      start();
     });
   };
 }

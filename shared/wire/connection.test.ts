@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { collect } from '../http/body.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
+import { turnCounter } from '../testing/turn-counter.ts';
 import { Connection, type ConnectionOptions, MAX_STREAMS, type Service } from './connection.ts';
 import { FrameWriter, KIND, MAX_BODY_BYTES, RESET, WINDOW_BYTES, type WireError } from './frames.ts';
 import type { Hello } from './hello.ts';
@@ -515,4 +516,25 @@ test('only eight unread responses at a time fill a wide window', async () => {
     expect(streams.filter(({ movedBytes }) => movedBytes > WINDOW_BYTES)).toHaveLength(8);
     for (const stream of streams) stream.cancel();
   }
+});
+
+test('the server side reads a burst of requests in batches, and ends them in batches when it closes', async () => {
+  const [started, ended] = [turnCounter(), turnCounter()];
+  const [client, server] = pair({
+    request(stream, head) {
+      started.add(head);
+      stream.listener = { closed: () => ended.add(head) };
+    },
+  });
+  await settle();
+  const heads = Array.from({ length: 3000 }, (_, i) => `${i}`);
+  for (const head of heads) {
+    client.connection.request(head, Buffer.alloc(0), { closed: () => undefined });
+    if (client.connection.unsentRequests === 16) client.connection.flush();
+  }
+  await settle();
+  server.connection.close();
+  await settle();
+  expect([started.items, ended.items]).toEqual([heads, heads]);
+  expect(Math.max(started.maxPerTurn, ended.maxPerTurn)).toBeLessThanOrEqual(512);
 });

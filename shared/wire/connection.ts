@@ -1,5 +1,6 @@
 /** A multiplexed connection: handshake, admission, streams, messages and keepalive. */
 
+import { BurstPacer, TURN_BATCH } from '../async/burst-pacer.ts';
 import { SlotMap } from '../collections/slots.ts';
 import type { Clock, Timer } from '../env.ts';
 import type { Body } from '../http/body.ts';
@@ -91,6 +92,11 @@ const MAX_HELD_BYTES = 256 * 1024 * 1024;
 const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
 /** Above this send backlog, the server side stops reading requests. */
 const CONGESTED_BYTES = 1024 * 1024;
+/**
+ * After this many requests and cancellations, the server side reads on in the next event-loop turn. All callers of a
+ * gateway share its connection, so the batch is large enough to leave their order to the scheduler.
+ */
+const REQUESTS_PER_TURN = 4 * TURN_BATCH;
 /** Limits the streamed body data per socket write. */
 const BURST_BYTES = 256 * 1024;
 /** The client side closes a connection that is idle for this long. */
@@ -130,6 +136,8 @@ export class Connection implements StreamHost {
   #lastStream = FIRST_STREAM;
   #heldBytes = 0;
   #unparsedBytes = 0;
+  /** The requests and cancellations that have been read since the last pause. */
+  #batchSize = 0;
   /** Streams opened since the last socket write. None of their bytes have been sent. */
   #unsent: Stream[] = [];
   readonly #helloTimer: Timer;
@@ -260,7 +268,12 @@ export class Connection implements StreamHost {
     const unsent = new Set(this.#unsent);
     const broken = new WireError('broken', error.message, error);
     const notSent = unsent.size === 0 ? broken : new WireError('not-sent', error.message, error);
-    for (const stream of this.#streams.all()) stream.fail(unsent.has(stream) ? notSent : broken);
+    // The client side's requests must be retried at once.
+    const isPaced = this.#options.admit !== undefined && this.#streams.size > REQUESTS_PER_TURN;
+    const pacer = isPaced ? new BurstPacer(REQUESTS_PER_TURN) : undefined;
+    for (const stream of this.#streams.all())
+      if (pacer === undefined) stream.fail(unsent.has(stream) ? notSent : broken);
+      else pacer.run(() => stream.fail(broken));
   }
 
   /**
@@ -368,9 +381,18 @@ export class Connection implements StreamHost {
       this.#reader.push(chunk);
       if (this.#reader.heldBytes !== this.#unparsedBytes) this.#countUnparsed();
       if (this.#isPinged) this.#sendPong();
+      if (this.#batchSize >= REQUESTS_PER_TURN) this.#yieldTurn();
     } catch (error) {
       this.close(error instanceof Error ? error : new Error(String(error)));
     }
+  }
+
+  #yieldTurn(): void {
+    const socket = this.#socket;
+    this.#batchSize = 0;
+    socket?.pause();
+    // A congested socket resumes when it has drained.
+    setImmediate(() => socket !== undefined && socket.writableLength <= CONGESTED_BYTES && socket.resume());
   }
 
   /** Raft, responses and the process's own threads are exempt. */
@@ -391,6 +413,7 @@ export class Connection implements StreamHost {
     // The stream may be unknown, because frames can be in flight when it closes.
     const stream = this.#streams.get(id);
     const isAccepting = this.#options.admit !== undefined;
+    if (isAccepting && (kind === KIND.head || kind === KIND.reset)) this.#batchSize++;
     if (kind === KIND.head) {
       const part = readHead(bytes, at, end);
       if (!isAccepting) stream?.receiveResponse(part);

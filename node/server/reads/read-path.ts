@@ -1,5 +1,6 @@
 /** Routes a read to the local state, the leader or another datacenter, according to its consistency mode. */
 
+import { BurstPacer, TURN_BATCH } from '../../../shared/async/burst-pacer.ts';
 import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import type { Env } from '../../../shared/env.ts';
@@ -59,6 +60,8 @@ const encoder = new TextEncoder();
 
 export class ReadPath {
   readonly #options: ReadPathOptions;
+  /** One token can have thousands of blocking queries. */
+  readonly #reauthorizations = new BurstPacer(TURN_BATCH);
 
   constructor(options: ReadPathOptions) {
     this.#options = options;
@@ -243,6 +246,7 @@ export class ReadPath {
       } catch (error) {
         // The caller's permissions changed, so authorize again.
         if (error !== PERMISSIONS_CHANGED) throw error;
+        await this.#reauthorizations.admit();
       }
     }
   }

@@ -5,6 +5,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { TURN_BATCH } from '../../async/burst-pacer.ts';
 import type { Clock, Timer } from '../../env.ts';
 import { requestBytes, requestMemory } from '../../http/request-memory.ts';
 import { countLargeBuffer, SHORT_IDLE_MS, SMALL_READ_BYTES } from '../connection-memory.ts';
@@ -133,6 +134,7 @@ class Http1Connection {
   /** The headers of the last request, unless they were large. */
   #block: HeaderBlock | undefined;
   #requests = 0;
+  #pipelined = 0;
   #hasLargeBuffer = false;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
@@ -282,6 +284,10 @@ class Http1Connection {
     // Apply backpressure to a client that pipelines requests without reading responses.
     if (socket.writableNeedDrain && this.#unread !== undefined && !exchange.closesAfter) {
       socket.once('drain', () => this.#onResponseSent(exchange));
+      return;
+    }
+    if (this.#unread !== undefined && ++this.#pipelined % TURN_BATCH === 0) {
+      setImmediate(() => this.#onResponseSent(exchange));
       return;
     }
     this.#exchange = undefined;
