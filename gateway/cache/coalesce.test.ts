@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { TURN_BATCH } from '../../shared/async/burst-pacer.ts';
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { textHash } from '../../shared/collections/text-hash.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -557,8 +558,8 @@ test('a drain completes its blocking queries in batches', async () => {
   for (let n = 0; n < 3 * BATCH_SIZE; n++) void read(internalRead(`/v1/kv/${n}?index=7`, []));
   completeBlockingQueries();
   await settle();
-  expect(resent).toBe(BATCH_SIZE);
-  await clock.advanceAsync(10);
+  expect(resent).toBe(TURN_BATCH);
+  await clock.advanceAsync(20);
   expect(resent).toBe(3 * BATCH_SIZE);
 });
 

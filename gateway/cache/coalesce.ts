@@ -8,6 +8,7 @@
  * `default_query_time` make it, that ends the wait of the later callers too: their request does not wait again.
  */
 
+import { TURN_BATCH } from '../../shared/async/burst-pacer.ts';
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { SlotMap } from '../../shared/collections/slots.ts';
 import { textHash } from '../../shared/collections/text-hash.ts';
@@ -77,6 +78,8 @@ interface Caller {
  * request started, `late` ones after.
  */
 interface Flight {
+  readonly key: FlightKey;
+  readonly dispatch: Dispatch;
   readonly request: PoolRequest;
   early: Set<Caller>;
   late: Set<Caller>;
@@ -101,55 +104,65 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   let watchFlights = 0;
   let isDraining = false;
 
-  const dispatchOnce = (
-    dispatch: Dispatch,
-    flight: Flight,
-    waitMs: number,
-  ): Promise<UpstreamResponse | 'given up'> =>
-    new Promise((resolve, reject) => {
-      const cancel = new Cancellation();
-      flight.giveUp = () => {
-        resolve('given up');
-        cancel.cancel();
-      };
-      flight.deadlineMs = clock.monotonicMs() + longestWaitMs(waitMs);
-      const { request: original } = flight;
-      const request =
-        isDraining && original.kind.blocking ? withoutWait(original) : withWait(original, waitMs);
-      dispatch({ ...request, cancel }).then((response) => {
-        if (cancel.isCancelled) discard(response);
-        resolve(response);
-      }, reject);
-    });
-
-  const run = async (dispatch: Dispatch, key: FlightKey, flight: Flight): Promise<void> => {
-    const isWatch = flight.request.kind.blocking !== undefined;
-    if (isWatch) watchFlights++;
-    for (admitLate(flight); flight.early.size > 0; admitLate(flight)) {
-      const startMs = clock.monotonicMs();
-      const waitMs = isWatch ? upstreamWaitMs(flight, startMs, maxUpstreamWaitMs) : 0;
-      try {
-        const response = await dispatchOnce(dispatch, flight, waitMs);
-        if (response !== 'given up') {
-          const nowMs = clock.monotonicMs();
-          // The agent has a lower limit, or the endpoint does not block and resending would busy-loop.
-          const isCutShort = nowMs - startMs < shortestWaitMs(waitMs);
-          if (hasTimedOut(flight.request, response)) {
-            if (isCutShort) endWaits(flight.late, nowMs);
-            else if (options.authorizesAtEnd?.()) admitElapsed(flight, response.receivedMs ?? nowMs);
-          }
-          const isForAll = isDraining || isCutShort || hasChanged(flight.request, response);
-          const served = takeServed(flight, isForAll ? Number.POSITIVE_INFINITY : nowMs);
-          if (served.length > 1) onShared(isWatch ? 'watch' : 'read', served.length - 1);
-          distribute(response, served, flight.request, dispatch, clock);
-        }
-      } catch (error) {
-        inBatches(takeServed(flight, Number.POSITIVE_INFINITY), ({ reject }) => reject(error), clock);
-      }
+  /** Sends the next upstream request, or ends the flight. An async loop would add a kilobyte to each blocking query. */
+  const advance = (flight: Flight): void => {
+    const { request: original } = flight;
+    const isWatch = original.kind.blocking !== undefined;
+    admitLate(flight);
+    if (flight.early.size === 0) {
+      if (isWatch) watchFlights--;
+      flights.delete(flight.key);
+      return;
     }
-    if (isWatch) watchFlights--;
-    flights.delete(key);
+    const startMs = clock.monotonicMs();
+    const waitMs = isWatch ? upstreamWaitMs(flight, startMs, maxUpstreamWaitMs) : 0;
+    const cancel = new Cancellation();
+    let isOver = false;
+    const fail = (error: unknown): void => {
+      if (isOver) return;
+      isOver = true;
+      rejectServed(flight, error);
+      advance(flight);
+    };
+    flight.deadlineMs = startMs + longestWaitMs(waitMs);
+    flight.giveUp = () => {
+      if (isOver) return;
+      isOver = true;
+      // The callers that arrive or leave with this one share the next request.
+      void Promise.resolve(flight).then(advance);
+      cancel.cancel();
+    };
+    const request = isDraining && isWatch ? withoutWait(original) : withWait(original, waitMs);
+    send(flight.dispatch, { ...request, cancel }).then((response) => {
+      if (isOver) return discard(response);
+      isOver = true;
+      try {
+        serve(flight, response, startMs, waitMs);
+      } catch (error) {
+        rejectServed(flight, error);
+      }
+      advance(flight);
+    }, fail);
   };
+
+  const serve = (flight: Flight, response: UpstreamResponse, startMs: number, waitMs: number): void => {
+    const { dispatch, request } = flight;
+    const nowMs = clock.monotonicMs();
+    // The agent has a lower limit, or the endpoint does not block and resending would busy-loop.
+    const isCutShort = nowMs - startMs < shortestWaitMs(waitMs);
+    if (hasTimedOut(request, response)) {
+      if (isCutShort) endWaits(flight.late, nowMs);
+      else if (options.authorizesAtEnd?.()) admitElapsed(flight, response.receivedMs ?? nowMs);
+    }
+    const isForAll = isDraining || isCutShort || hasChanged(request, response);
+    const served = takeServed(flight, isForAll ? Number.POSITIVE_INFINITY : nowMs);
+    if (served.length > 1)
+      onShared(request.kind.blocking === undefined ? 'read' : 'watch', served.length - 1);
+    distribute(response, served, request, dispatch, clock);
+  };
+
+  const rejectServed = (flight: Flight, error: unknown): void =>
+    inBatches(takeServed(flight, Number.POSITIVE_INFINITY), ({ reject }) => reject(error), clock);
 
   const watchKey = (request: PoolRequest): string => {
     const key = coalescingKey(withoutQuery(request.target, 'wait'), request.headers);
@@ -159,10 +172,11 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   };
 
   /** The first caller of a non-blocking read dispatches its own request. */
-  const lead = (dispatch: Dispatch, key: FlightKey, flight: Flight): Promise<UpstreamResponse> => {
+  const lead = (flight: Flight): Promise<UpstreamResponse> => {
+    const { dispatch, key } = flight;
     const end = () => {
       if (flight.late === NO_CALLERS) flights.delete(key);
-      else void run(dispatch, key, flight);
+      else advance(flight);
     };
     const pending = dispatch(flight.request);
     flights.set(key, flight);
@@ -182,11 +196,20 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
       known = flights.get(key);
     }
     if (known !== undefined) return join(known, request, clock);
-    const flight: Flight = { request, early: NO_CALLERS, late: NO_CALLERS, deadlineMs: 0, giveUp: NOOP };
-    if (blocking === undefined) return lead(dispatch, key, flight);
+    const flight: Flight = {
+      key,
+      dispatch,
+      request,
+      early: NO_CALLERS,
+      late: NO_CALLERS,
+      deadlineMs: 0,
+      giveUp: NOOP,
+    };
+    if (blocking === undefined) return lead(flight);
     flights.set(key, flight);
     const response = join(flight, request, clock);
-    void run(dispatch, key, flight);
+    watchFlights++;
+    advance(flight);
     return response;
   };
   return {
@@ -196,9 +219,19 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
       const waits = [...flights.all()].flatMap(({ request, giveUp }) =>
         request.kind.blocking ? giveUp : [],
       );
-      inBatches(waits, (giveUp) => giveUp(), clock);
+      // Each becomes a read, whose response nothing else paces.
+      inBatches(waits, (giveUp) => giveUp(), clock, TURN_BATCH);
     },
   };
+}
+
+/** Turns a throw into a rejection. */
+function send(dispatch: Dispatch, request: PoolRequest): Promise<UpstreamResponse> {
+  try {
+    return dispatch(request);
+  } catch (error) {
+    return Promise.reject(error);
+  }
 }
 
 function isSameRead(a: PoolRequest, b: PoolRequest): boolean {
@@ -216,26 +249,27 @@ function waitGroup({ kind }: PoolRequest): string {
   return String(Math.round(Math.log(requestedMs) / Math.log(longestWaitMs(1))));
 }
 
-/** A separate function, so that a waiting caller's closures do not retain its request. */
 function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<UpstreamResponse> {
   const waitMs = request.kind.blocking?.waitMs ?? 0;
   const nowMs = waitMs === 0 ? 0 : clock.monotonicMs();
+  const latestMs = nowMs + longestWaitMs(waitMs);
   const { cancel, mayWait } = request;
-  return new Promise((resolve, reject) => {
-    const latestMs = nowMs + longestWaitMs(waitMs);
-    const caller: Caller = { dueMs: nowMs + waitMs, latestMs, waitMs, cancel, mayWait, resolve, reject };
-    if (flight.late === NO_CALLERS) flight.late = new Set();
-    flight.late.add(caller);
-    cancel.add(() => {
-      if (!flight.early.delete(caller) && !flight.late.delete(caller)) return;
-      reject(CALLER_LEFT);
-      // A new request would start the agent's limit over for the late watchers.
-      if (flight.early.size === 0 && (waitMs === 0 || flight.late.size === 0)) flight.giveUp();
-    });
-    // If this caller's deadline precedes the end of the upstream wait, restart it with a shorter one. Callers
-    // with longer waits then span several upstream requests.
-    if (waitMs > 0 && latestMs < flight.deadlineMs) flight.giveUp();
-  });
+  const { promise, resolve, reject } = Promise.withResolvers<UpstreamResponse>();
+  const caller: Caller = { dueMs: nowMs + waitMs, latestMs, waitMs, cancel, mayWait, resolve, reject };
+  if (flight.late === NO_CALLERS) flight.late = new Set();
+  flight.late.add(caller);
+  cancel.add(() => leave(flight, caller));
+  // If this caller's deadline precedes the end of the upstream wait, restart it with a shorter one. Callers
+  // with longer waits then span several upstream requests.
+  if (waitMs > 0 && latestMs < flight.deadlineMs) flight.giveUp();
+  return promise;
+}
+
+function leave(flight: Flight, caller: Caller): void {
+  if (!flight.early.delete(caller) && !flight.late.delete(caller)) return;
+  caller.reject(CALLER_LEFT);
+  // A new request would start the agent's limit over for the late watchers.
+  if (flight.early.size === 0 && (caller.waitMs === 0 || flight.late.size === 0)) flight.giveUp();
 }
 
 /** Assigns the callers that arrived during the last request to the next one. */
@@ -366,8 +400,14 @@ export const BATCH_SIZE = 256;
  * Calls `each` for every item in order: the first batch immediately, then one per event loop iteration.
  * `items` must not change meanwhile.
  */
-export function inBatches<T>(items: readonly T[], each: (item: T) => void, clock: Clock, from = 0): void {
-  const end = Math.min(items.length, from + BATCH_SIZE);
+export function inBatches<T>(
+  items: readonly T[],
+  each: (item: T) => void,
+  clock: Clock,
+  size = BATCH_SIZE,
+  from = 0,
+): void {
+  const end = Math.min(items.length, from + size);
   for (let i = from; i < end; i++) each(items[i] as T);
-  if (end < items.length) clock.setTimer(0, () => inBatches(items, each, clock, end), true);
+  if (end < items.length) clock.setTimer(0, () => inBatches(items, each, clock, size, end), true);
 }

@@ -160,21 +160,29 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     if (leftMs <= 0 || request.cancel.isCancelled || isHopeless()) throw outcome.error;
     return next({ ...request, retryForMs: leftMs });
   };
+  /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
+  const revalidatingIfRefused = (request: PoolRequest, pending: Promise<UpstreamResponse>) =>
+    storesWithAcls
+      ? pending.then((response) =>
+          response.status === 403 ? tokens.revalidate(request).then(() => response) : response,
+        )
+      : pending;
   /** Waits outside the async functions, whose frames would add a kilobyte to each blocking query. */
   const waitWithFallback = (next: Dispatch, request: PoolRequest, maxStaleMs: number) => {
-    const sent = next({ ...request, retryForMs });
+    const sent = next(request);
     const resume = () =>
-      request.cancel.isCancelled ? sent : readWithFallback(next, request, maxStaleMs, sent);
+      revalidatingIfRefused(
+        request,
+        request.cancel.isCancelled ? sent : readWithFallback(next, request, maxStaleMs, sent),
+      );
     return sent.then(resume, resume);
   };
-  /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
-  const revalidateIfRefused = (request: PoolRequest, response: UpstreamResponse) =>
-    response.status === 403 ? tokens.revalidate(request).then(() => response) : response;
   const layer: Layer = (next) => (request) => {
     const maxStaleMs = allowedAgeMs(request);
-    const read = request.kind.blocking === undefined ? readWithFallback : waitWithFallback;
-    const pending = maxStaleMs === undefined ? next(request) : read(next, request, maxStaleMs);
-    return storesWithAcls ? pending.then((response) => revalidateIfRefused(request, response)) : pending;
+    if (maxStaleMs === undefined) return revalidatingIfRefused(request, next(request));
+    return request.kind.blocking === undefined
+      ? revalidatingIfRefused(request, readWithFallback(next, request, maxStaleMs))
+      : waitWithFallback(next, { ...request, retryForMs }, maxStaleMs);
   };
   const keep = (request: PoolRequest, response: ViewResponse): void => {
     const nowMs = clock.monotonicMs();

@@ -108,13 +108,23 @@ export function rereadAtLeader({ pool, poller, isLongRunning, clock }: Upstream)
         request.node.cutOffUntilMs = clock.monotonicMs() + CUT_OFF_MS;
       return response;
     };
-    const attempt = async (request: Attempt): Promise<UpstreamResponse> => {
+    const attempt = (request: Attempt): Promise<UpstreamResponse> => {
       const startMs = clock.monotonicMs();
-      const first = await next(request);
+      return next(request).then((first) =>
+        isFinal(request, first) ? first : improve(request, first, startMs),
+      );
+    };
+    const isFinal = (request: Attempt, first: UpstreamResponse): boolean => {
       const isProbed = isLongRunning && request.node.role === 'server';
       // The 404 for a prepared query has no metadata.
       const isDoubtfulMiss = first.status === 404 && !isProbed && request.kind.prefer.kind === 'any';
-      if ((knowsLeader(first) ?? !isDoubtfulMiss) || poller.isDegraded()) return first;
+      return (knowsLeader(first) ?? !isDoubtfulMiss) || poller.isDegraded();
+    };
+    const improve = async (
+      request: Attempt,
+      first: UpstreamResponse,
+      startMs: number,
+    ): Promise<UpstreamResponse> => {
       const nowMs = clock.monotonicMs();
       const leader = pool.pick({ kind: 'leader' }, new Set([request.node]), nowMs, Number.POSITIVE_INFINITY);
       if (leader === undefined || isCutOff(leader, nowMs)) return first;

@@ -96,7 +96,12 @@ export class Admission {
     const mustWait =
       bytes > 0 && scheduler.isSharing && this.#sinceMs - (caller.fullSinceMs ?? Infinity) > OVERLOAD_MS;
     this.ready = mustWait ? this.#afterUploads(bytes) : this.#enqueue(bytes);
-    if (isWatcher && this.ready !== undefined) reserveWait(waitKey?.() ?? this, this.ready);
+    if (!isWatcher || this.ready === undefined) return;
+    const release = reserveWait(waitKey?.() ?? this);
+    void this.ready.then(() => {
+      release();
+      this.#task = undefined;
+    });
   }
 
   /** The time since the request arrived. */
@@ -185,17 +190,21 @@ export class Admission {
 /** The number of queued watchers for each reserved wait. */
 const reservations = new Map<string | Admission, number>();
 
-/** Without it, the memory limit would admit a whole burst before the first of its waits counts. */
-function reserveWait(key: string | Admission, untilReady: Promise<boolean>): void {
+/**
+ * Without it, the memory limit would admit a whole burst before the first of its waits counts.
+ *
+ * @returns the function that releases the reservation
+ */
+function reserveWait(key: string | Admission): () => void {
   const queued = reservations.get(key) ?? 0;
   reservations.set(key, queued + 1);
   if (queued === 0) requestMemory.addWaits(1);
-  void untilReady.then(() => {
+  return () => {
     const left = (reservations.get(key) ?? 1) - 1;
     if (left > 0) return void reservations.set(key, left);
     reservations.delete(key);
     requestMemory.addWaits(-1);
-  });
+  };
 }
 
 /** A Content-Length that is absent or invalid counts as 0. */
