@@ -47,8 +47,13 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());
+  const hasMiddleware = app.routes.some(({ path }) => path === '/*');
   // As `app.use` middleware, the limits would cost over a tenth of the throughput.
-  const limited = inOrder(admission(services), rateLimit(services.checkLimits), bodyLimit(services));
+  const limited = inOrder(
+    admission(services, { mayDetach: !hasMiddleware }),
+    rateLimit(services.checkLimits),
+    bodyLimit(services),
+  );
   for (const [method, path, route] of apiRoutes(services)) app.on(method, path, limited(route));
   return app;
 }

@@ -20,6 +20,8 @@ export interface Exchange {
   readonly protocol: string;
   /** Set if the gateway is embedded in a Node.js server. */
   readonly embedding?: { readonly server: NodeServer; readonly isHttp1: boolean } | undefined;
+  /** How long the request waited in its adapter. */
+  readonly queuedMs?: number;
   /** Fires when the client disconnects before the response is complete. */
   readonly gone: Cancellation;
   /** Set by the `bodyLimit` middleware. */
@@ -35,6 +37,10 @@ export interface Exchange {
   openBody(): Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** Builds the kind of `Response` that the adapter sends most cheaply. */
   toResponse(upstream: UpstreamResponse): Response;
+  /** If set before `fetch` returns, the adapter ignores that result, and waits for a call of `deliver`. */
+  isDetached?: boolean;
+  /** Sends the response once it is ready. A rejection aborts the request. */
+  deliver?(response: Promise<Response>): void;
 }
 
 export interface NodeServer {

@@ -4,7 +4,7 @@ import { type Admission, type CallerState, declaredBytes } from '../../shared/ca
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Logger } from '../../shared/log.ts';
 import { coalescingKey } from '../cache/cache-key.ts';
-import type { Gauge } from '../gauge.ts';
+import type { Gauge, Share } from '../gauge.ts';
 import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -13,7 +13,7 @@ import { headerOf, textResponse, toHeaders } from '../http/message.ts';
 import { isWatch } from '../http/request-kind.ts';
 import { callRoute, type Route, type Wrapper } from '../http/route.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { errorHandler } from './error-handler.ts';
+import { errorResponder } from './error-handler.ts';
 
 const OVERLOADED = textResponse(
   503,
@@ -22,6 +22,8 @@ const OVERLOADED = textResponse(
 );
 /** Never sent. The status is nginx's for this case, and appears in the access log. */
 const CLIENT_GONE = textResponse(499, '');
+/** Never sent. */
+const DETACHED = textResponse(500, '');
 /** The gateway may produce these itself. Without the agents' CORS headers a web page could not read them. */
 const REFUSALS: ReadonlySet<number> = new Set([403, 413, 429, 502, 503, 504]);
 const STATUS_CLASSES = ['other', '1xx', '2xx', '3xx', '4xx', '5xx'] as const;
@@ -36,16 +38,40 @@ interface Dependencies extends Upstream {
   isDraining(): boolean;
 }
 
-export function admission({
-  settings,
-  inFlight,
-  callers,
-  poller,
-  counters,
-  isDraining,
-  logger,
-}: Dependencies): Wrapper {
-  const errorResponse = errorHandler(logger);
+/** @param mayDetach whether nothing around this wrapper needs the response. A waiting request then keeps a fifth less memory */
+export function admission(
+  { settings, inFlight, callers, poller, counters, isDraining, logger }: Dependencies,
+  { mayDetach = false } = {},
+): Wrapper {
+  const errorResponse = errorResponder(logger);
+  const complete = (result: Response, exchange: Exchange, share: Share): Response => {
+    const response =
+      result.status === 503 && isEndedWatch(exchange) ? respond(exchange, CLIENT_GONE) : result;
+    const { status } = response;
+    const end = () => {
+      share.add(-1);
+      exchange.admission?.countBytes(exchange.responseBytes ?? exchange.streamedBytes ?? 0);
+      exchange.admission?.end();
+    };
+    if (exchange.streamEnd === undefined) end();
+    else exchange.streamEnd.add(end);
+    counters.requests.add(STATUS_CLASSES[Math.floor(status / 100)] ?? 'other');
+    if (REFUSALS.has(status))
+      for (const [name, value] of toHeaders(poller.commonHeaders()))
+        if (!response.headers.has(name)) response.headers.set(name, value);
+    if (isDraining()) response.headers.set('Connection', 'close');
+    return response;
+  };
+  const completing = (pending: Promise<Response>, exchange: Exchange, share: Share): Promise<Response> =>
+    (exchange.admission?.paced(pending, exchange.gone) ?? pending).then(
+      (response) => complete(response, exchange, share),
+      (error: unknown) => complete(errorResponse(error, exchange), exchange, share),
+    );
+  /** Apart from the wrapper, so that a waiting request does not keep its Hono context. */
+  const deliverWhenSettled = (pending: Promise<Response>, exchange: Exchange, share: Share): void => {
+    const resume = () => exchange.deliver?.(completing(pending, exchange, share));
+    pending.then(resume, resume);
+  };
   return (next) => {
     const whenPoolIsKnown: Route = (c) => poller.refreshIfStale()?.then(() => next(c)) ?? next(c);
     return (c) => {
@@ -58,32 +84,16 @@ export function admission({
         : callers && caller && admit(callers, caller, exchange, settings.coalesce);
       const share = inFlight.open();
       share.add(1);
-      const complete = (result: Response): Response => {
-        const response =
-          result.status === 503 && isEndedWatch(exchange) ? respond(exchange, CLIENT_GONE) : result;
-        const { status } = response;
-        const end = () => {
-          share.add(-1);
-          admitted?.countBytes(exchange.responseBytes ?? exchange.streamedBytes ?? 0);
-          admitted?.end();
-        };
-        if (exchange.streamEnd === undefined) end();
-        else exchange.streamEnd.add(end);
-        counters.requests.add(STATUS_CLASSES[Math.floor(status / 100)] ?? 'other');
-        if (REFUSALS.has(status))
-          for (const [name, value] of toHeaders(poller.commonHeaders()))
-            if (!response.headers.has(name)) response.headers.set(name, value);
-        if (isDraining()) response.headers.set('Connection', 'close');
-        return response;
-      };
-      const pending = isFull
-        ? Promise.resolve(respond(exchange, OVERLOADED))
-        : (admitted?.ready?.then((mayRun) =>
-            mayRun ? whenPoolIsKnown(c) : respond(exchange, CLIENT_GONE),
-          ) ?? callRoute(whenPoolIsKnown, c));
-      return (admitted?.paced(pending, exchange.gone) ?? pending).then(complete, (error: unknown) =>
-        complete(errorResponse(error, c)),
-      );
+      if (isFull) return completing(Promise.resolve(respond(exchange, OVERLOADED)), exchange, share);
+      const run = (mayRun: boolean) =>
+        mayRun ? callRoute(whenPoolIsKnown, c) : Promise.resolve(respond(exchange, CLIENT_GONE));
+      const ready = admitted?.ready;
+      if (!mayDetach || exchange.deliver === undefined || exchange.kind.blocking === undefined)
+        return completing(ready?.then(run) ?? run(true), exchange, share);
+      exchange.isDetached = true;
+      if (ready === undefined) deliverWhenSettled(run(true), exchange, share);
+      else void ready.then((mayRun) => deliverWhenSettled(run(mayRun), exchange, share));
+      return Promise.resolve(exchange.toResponse(DETACHED));
     };
   };
 }
@@ -119,7 +129,11 @@ function admit(callers: CallerTable, caller: CallerState, exchange: Exchange, co
     coalesces ? () => sharedWaitOf(exchange) : undefined,
   );
   exchange.admission = admitted;
-  if (admitted.ready !== undefined) gone.add(() => admitted.end());
+  if (admitted.ready === undefined) return admitted;
+  const end = () => admitted.end();
+  gone.add(end);
+  // Once it runs, a watch ends through its route.
+  if (isWatch(kind)) void admitted.ready.then(() => gone.remove(end));
   return admitted;
 }
 

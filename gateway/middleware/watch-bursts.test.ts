@@ -8,7 +8,7 @@ import { EventEmitter, once } from 'node:events';
 import { connect, constants } from 'node:http2';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { requestMemory } from '../../shared/http/request-memory.ts';
-import { turns } from '../../shared/testing/eventually.ts';
+import { eventually, turns } from '../../shared/testing/eventually.ts';
 import { Http2Exchange } from '../adapters/node/http2-exchange.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, startTestGateway } from '../testing/harness.ts';
@@ -21,18 +21,17 @@ async function open(changes = {}, memory = {}) {
   pool.override = (_, { url }) => url.includes('index=');
   const gateway = await openTestApp(pool, changes);
   const streams = [];
-  const served = [];
   const send = (count: number, request = (_i: number) => [WATCH]) => {
     for (let i = 0; i < count; i++) {
       const [path, ...headers] = request(i);
       const stream = Object.assign(new EventEmitter(), { endAfterHeaders: true, closed: true });
       streams.push(stream);
-      served.push(new Http2Exchange(stream, { ':path': path }, headers).serve(gateway.app.fetch));
+      new Http2Exchange(stream, { ':path': path }, headers).serve(gateway.app.fetch);
     }
   };
   const cancel = () => {
     for (const stream of streams.splice(0)) stream.emit('close');
-    return Promise.all(served.splice(0));
+    return eventually(() => gateway.inFlight.total() === 0, 'the requests to end');
   };
   Object.assign(requestMemory, memory);
   onTestFinished(async () => {

@@ -38,6 +38,19 @@ const LONG_QUEUE_MS = 1000;
 export function proxy(services: Dependencies): Route {
   const { isLongRunning, lookups, poller, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
+  /** Apart from the route, so that a waiting request keeps no more than these arguments. */
+  const whenSettled = (pending: Promise<UpstreamResponse>, exchange: Exchange, endWatch?: () => void) =>
+    pending.then(
+      (response) => {
+        endWatch?.();
+        return respond(exchange, withAbsenceWarning(response, exchange, poller.backend()));
+      },
+      endWatch &&
+        ((error: unknown) => {
+          endWatch();
+          throw error;
+        }),
+    );
   return (c) => {
     const exchange = exchangeOf(c);
     const request = withRemainingWait(toPoolRequest(exchange), exchange);
@@ -47,25 +60,20 @@ export function proxy(services: Dependencies): Route {
     const { subject, blocking } = request.kind;
     const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies);
     if (lookups !== undefined && subject !== undefined && client !== undefined) {
-      if (blocking === undefined) lookups.count(subject, client);
-      else {
-        const end = lookups.watch(subject, client);
-        pending.then(end, end);
-      }
+      if (blocking !== undefined) return whenSettled(pending, exchange, lookups.watch(subject, client));
+      lookups.count(subject, client);
     }
     // Lets a write finish on Workers after its client has disconnected.
     if (!isLongRunning && !request.kind.isRead)
       executionContextOf(c)?.waitUntil(Promise.allSettled([pending]));
-    return pending.then((response) =>
-      respond(exchange, withAbsenceWarning(response, request, poller.backend())),
-    );
+    return whenSettled(pending, exchange);
   };
 }
 
 /** Consul's 404 for an operation that it lacks may have no body, and would read as an empty result. */
 function withAbsenceWarning(
   response: UpstreamResponse,
-  { method, kind }: PoolRequest,
+  { method, kind }: Exchange,
   backend: Backend,
 ): UpstreamResponse {
   if (response.status !== 404 && response.status !== 405) return response;
@@ -85,10 +93,10 @@ export function agentCalls(services: AgentCallDependencies): Dispatch<Omit<Clien
 }
 
 /** A client's timeout runs from when it sent the blocking query, and allows little more than its wait. */
-function withRemainingWait(request: PoolRequest, { admission }: Exchange): PoolRequest {
+function withRemainingWait(request: PoolRequest, { admission, queuedMs = 0 }: Exchange): PoolRequest {
   const { blocking } = request.kind;
   if (blocking === undefined || admission === undefined) return request;
-  const { ageMs } = admission;
+  const ageMs = queuedMs + admission.ageMs;
   return ageMs < LONG_QUEUE_MS ? request : withWait(request, blocking.waitMs - ageMs);
 }
 

@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from
 import { escapeNonAscii } from '../../shared/http/unescaped-target.ts';
 import { untilSendable } from '../../shared/node/http2-backpressure.ts';
 import { endWithBody, writeBodyPart } from '../../shared/node/http2-bodies.ts';
+import { cancelInTurn } from '../../shared/node/http2-pacing.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import type { Outgoing, WireRequest } from './message.ts';
 
@@ -112,11 +113,16 @@ export class Http2Response implements Outgoing {
   }
 
   on(event: 'drain' | 'close', listener: () => void): void {
-    this.#stream.on(event, listener);
+    this.#stream.on(event, event === 'close' ? this.#paced(listener) : listener);
   }
 
   once(event: 'close', listener: () => void): void {
-    this.#stream.once(event, listener);
+    this.#stream.once(event, this.#paced(listener));
+  }
+
+  /** A client can cancel all of its requests at once. */
+  #paced(onClose: () => void): () => void {
+    return () => (this.writableFinished ? onClose() : cancelInTurn(onClose));
   }
 
   destroy(): void {

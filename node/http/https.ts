@@ -1,12 +1,13 @@
 /** Adds TLS and ALPN-negotiated HTTP/2 to an HTTP/1.1 server. */
 
 import type { Server } from 'node:http';
-import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
+import type { ServerHttp2Session } from 'node:http2';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { streamAdmission } from '../../shared/node/connection-memory.ts';
 import { detachListeners } from '../../shared/node/detach-listeners.ts';
 import { http2Limits } from '../../shared/node/http2-limits.ts';
+import { onPacedStream } from '../../shared/node/http2-pacing.ts';
 import { refusePlainHttp } from '../../shared/node/parked-socket.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
@@ -37,7 +38,7 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
     const admitStream = streamAdmission(session);
-    session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
+    onPacedStream(session, clock, (stream, headers) => {
       const request = http2Request(stream, headers);
       if (admitStream(stream, request.url, request.rawHeaders))
         dispatch(request, new Http2Response(stream, headers[':method'] === 'HEAD'));

@@ -8,6 +8,8 @@ export const MIN_MEMORY_LIMIT_BYTES = 128 * 1024 * 1024;
 const REQUEST_BYTES = 3072;
 /** What a blocking query needs further, while a server holds it or a gateway has sent it upstream. */
 const WAIT_BYTES = 4352;
+/** The same at a gateway without middleware, whose Hono context and promises end before the wait. */
+export const DETACHED_WAIT_BYTES = 2304;
 /** A header or query parameter once it is parsed. */
 const FIELD_BYTES = 32;
 /** Above a head with a JWT or with many cookies. */
@@ -31,6 +33,8 @@ export class RequestMemory {
   totalBytes = Number.POSITIVE_INFINITY;
   /** This thread's heap limit. */
   heapBytes = Number.POSITIVE_INFINITY;
+  /** Must not change after the first wait. */
+  waitBytes = WAIT_BYTES;
   refusal = MEMORY_EXHAUSTED;
   /** @param isRouted whether the request has passed the middleware, which counts its response */
   onRefusal: ((isRouted?: boolean) => void) | undefined;
@@ -104,10 +108,10 @@ export class RequestMemory {
    * admission, as after an election. Beyond their level, waits therefore count only against further blocking queries.
    */
   addWaits(count: number): void {
-    const bytes = this.#excessWaitBytes + count * WAIT_BYTES;
+    const bytes = this.#excessWaitBytes + count * this.waitBytes;
     const fittingBytes = Math.min(bytes, Math.max(0, this.#roomBytes(LEVELS.multiplexedBlocking)));
     this.#excessWaitBytes = bytes - fittingBytes;
-    this.addToTotal(fittingBytes, count * WAIT_BYTES);
+    this.addToTotal(fittingBytes, count * this.waitBytes);
   }
 
   /** Counts memory outside the requests' shares. The caller subtracts it again. @param heapBytes the part on the heap */

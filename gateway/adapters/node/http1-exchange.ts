@@ -43,12 +43,14 @@ export class Http1Exchange implements Exchange, FastExchange {
   streamedBytes = 0;
   admission: Admission | undefined;
   streamEnd: Cancellation | undefined;
+  isDetached = false;
   readonly gone = new Cancellation();
   closesAfter = false;
   readonly #socket: Socket;
   readonly #clock: Clock;
   readonly #fetch: Fetch;
   readonly #body: Uint8Array | undefined;
+  #sent: (() => void) | undefined;
 
   constructor(socket: Socket, parts: Http1Parts, { clock, fetch }: { clock: Clock; fetch: Fetch }) {
     this.method = parts.method;
@@ -84,9 +86,19 @@ export class Http1Exchange implements Exchange, FastExchange {
   }
 
   serve(sent: () => void): void {
+    this.#sent = sent;
+    try {
+      const result = this.#fetch(lazyRequest(this, this.#body), this);
+      if (!this.isDetached) this.deliver(result);
+    } catch (error) {
+      this.deliver(Promise.reject(error));
+    }
+  }
+
+  deliver(result: Response | Promise<Response>): void {
     const end = () => {
       this.streamEnd?.cancel();
-      sent();
+      this.#sent?.();
     };
     // The app turns errors into responses, so nothing more can be sent here.
     const fail = () => {
@@ -102,11 +114,7 @@ export class Http1Exchange implements Exchange, FastExchange {
       }
       end();
     };
-    try {
-      Promise.resolve(this.#fetch(lazyRequest(this, this.#body), this)).then(respond, fail);
-    } catch {
-      queueMicrotask(fail);
-    }
+    Promise.resolve(result).then(respond, fail);
   }
 
   /** @returns a promise if the body is a stream or needs several writes */

@@ -4,12 +4,12 @@
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import { BurstPacer } from '../../../shared/async/burst-pacer.ts';
 import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Admission } from '../../../shared/callers/admission.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
 import { untilSendable } from '../../../shared/node/http2-backpressure.ts';
 import { endWithBody, writeBodyPart } from '../../../shared/node/http2-bodies.ts';
+import { cancelInTurn } from '../../../shared/node/http2-pacing.ts';
 import { abortResponse } from '../../../shared/node/http2-stalls.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
@@ -28,20 +28,13 @@ import { targetOfUrl } from '../../http/target.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody, reusedHeaders, withLength } from './node-exchange.ts';
 
-/** A client's reload cancels all of its blocking queries at once. */
-const cancellations = new BurstPacer(64);
-
-/** Call before admitting a stream, so that a reload's new watches replace its cancelled ones. */
-export function endCancelledStream(): void {
-  cancellations.runOneEarly();
-}
-
 export class Http2Exchange implements Exchange {
   readonly method: string;
   readonly target: string;
   readonly kind: RequestKind;
   readonly headers: HeaderList;
   readonly clientAddress: string;
+  readonly queuedMs: number;
   readonly protocol = 'HTTP/2.0';
   readonly prefix = '';
   body: RequestBody = NO_BODY;
@@ -49,21 +42,28 @@ export class Http2Exchange implements Exchange {
   streamedBytes = 0;
   admission: Admission | undefined;
   streamEnd: Cancellation | undefined;
+  isDetached = false;
   readonly gone = new Cancellation();
   readonly #stream: ServerHttp2Stream;
 
-  constructor(stream: ServerHttp2Stream, fields: IncomingHttpHeaders, rawHeaders: readonly string[]) {
+  constructor(
+    stream: ServerHttp2Stream,
+    fields: IncomingHttpHeaders,
+    rawHeaders: readonly string[],
+    queuedMs = 0,
+  ) {
     const target = escapeNonAscii(fields[':path'] ?? '/');
     this.method = fields[':method'] ?? 'GET';
     this.target = target.startsWith('/') ? target : targetOfUrl(target);
     this.kind = kindOf(this.method, this.target);
     this.headers = reusedHeaders(stream.session ?? stream, endToEndHeaders(rawHeaders));
     this.clientAddress = stream.session?.socket?.remoteAddress?.replace(/^::ffff:/, '') ?? '';
+    this.queuedMs = queuedMs;
     this.#stream = stream;
-    stream.on('error', ignore).on('close', () => {
+    stream.on('close', () => {
       // A cancelled stream reports `writableFinished` too.
       if (!stream.aborted && stream.writableFinished) return;
-      cancellations.run(() => this.gone.cancel());
+      cancelInTurn(() => this.gone.cancel());
     });
   }
 
@@ -81,11 +81,20 @@ export class Http2Exchange implements Exchange {
     return lazyResponse(upstream);
   }
 
-  /** Never rejects. */
-  async serve(fetch: Fetch): Promise<void> {
+  serve(fetch: Fetch): void {
     try {
       if (!this.#isServable()) return;
-      const response = partsOf(await fetch(lazyRequest(this, undefined), this));
+      const result = fetch(lazyRequest(this, undefined), this);
+      if (!this.isDetached) void this.deliver(result);
+    } catch (error) {
+      abortResponse(this.#stream, error);
+    }
+  }
+
+  /** Never rejects. */
+  async deliver(result: Response | Promise<Response>): Promise<void> {
+    try {
+      const response = partsOf(await result);
       const heldBytes = isBuffered(response) ? response.body.length : (response.bufferedBytes ?? 0);
       const sendable = untilSendable(this.#stream, response.body, heldBytes);
       if (sendable !== undefined) await sendable;
@@ -129,9 +138,6 @@ export class Http2Exchange implements Exchange {
     stream.end();
   }
 }
-
-/** The `close` event follows every error. */
-const ignore = (): void => undefined;
 
 async function* chunksOf(stream: ServerHttp2Stream): AsyncGenerator<Uint8Array> {
   yield* stream.iterator({ destroyOnReturn: false });

@@ -17,11 +17,12 @@ import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
+import { onPacedStream } from '../../../shared/node/http2-pacing.ts';
 import { parkSocket, refusePlainHttp, TLS_HANDSHAKE } from '../../../shared/node/parked-socket.ts';
 import { admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
-import { endCancelledStream, Http2Exchange } from './http2-exchange.ts';
+import { Http2Exchange } from './http2-exchange.ts';
 import { destroyAfterEnd, enforceTimeouts } from './http2-timeouts.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
@@ -200,10 +201,9 @@ function openHttp2Server(
     const admitStream = streamAdmission(session);
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
-    session.on('stream', (stream, fields, _flags, rawHeaders) => {
-      endCancelledStream();
+    onPacedStream(session, clock, (stream, fields, rawHeaders, queuedMs) => {
       if (admitStream(stream, fields[':path'] ?? '', rawHeaders))
-        void new Http2Exchange(stream, fields, rawHeaders).serve(fetch);
+        new Http2Exchange(stream, fields, rawHeaders, queuedMs).serve(fetch);
     });
   });
   return server;

@@ -1,0 +1,138 @@
+/** How much of one connection's burst the listeners of agents and gateways handle in one event-loop turn. */
+
+import { once } from 'node:events';
+import { connect as connectHttp2, constants } from 'node:http2';
+import { connect } from 'node:net';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { openListener } from '../../gateway/adapters/node/listener.ts';
+import { EXCHANGE } from '../../gateway/http/exchange.ts';
+import { textResponse } from '../../gateway/http/message.ts';
+import { openListeners } from '../../node/http/listeners.ts';
+import { testCa } from '../../node/tls/testing/certificates.ts';
+import { TURN_BATCH } from '../../shared/async/burst-pacer.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { turnCounter } from '../../shared/testing/turn-counter.ts';
+
+const IDENTITY = await testCa().issue('localhost');
+const HOUR_MS = 3_600_000;
+const BURST = 1500;
+/** A pacer's own turn need not start with the counter's. */
+const MAX_PER_TURN = 2 * TURN_BATCH;
+const { clock } = simulatedEnv(1);
+
+async function agent(started, cancelled, isSecure) {
+  const tls = { ...IDENTITY, ALPNProtocols: ['h2', 'http/1.1'] };
+  const listeners = await openListeners({
+    listen: [{ host: '127.0.0.1', port: 0, isSecure }],
+    settings: {
+      blockEndpoints: [],
+      httpsHandshakeTimeoutMs: HOUR_MS,
+      maxConnectionsPerClient: 0,
+      maxHeaderBytes: 8192,
+    },
+    clock,
+    tls: () => tls,
+    dispatch({ url }, response) {
+      started.add(url);
+      if (url.startsWith('/wait')) return response.once('close', () => cancelled.add(url));
+      response.writeHead(200, ['Content-Length', '2']);
+      response.end(Buffer.from('ok'));
+    },
+    onLimit: () => undefined,
+  });
+  onTestFinished(() => void listeners.close(0));
+  return listeners.addresses[0].port;
+}
+
+async function gateway(started, cancelled, isSecure) {
+  const listener = await openListener({
+    host: '127.0.0.1',
+    port: 0,
+    tls: isSecure ? IDENTITY : undefined,
+    maxHeaderBytes: 8192,
+    requestTimeoutMs: HOUR_MS,
+    fetch(_, bindings) {
+      const { gone, target, toResponse } = bindings[EXCHANGE];
+      started.add(target);
+      if (target.startsWith('/wait')) return new Promise(() => gone.add(() => cancelled.add(target)));
+      return toResponse(textResponse(200, 'ok'));
+    },
+    isDraining: () => false,
+    clock,
+  });
+  onTestFinished(() => {
+    void listener.close();
+    listener.destroyConnections();
+  });
+  return Number(new URL(listener.url).port);
+}
+
+const paths = (prefix: string) => Array.from({ length: BURST }, (_, i) => `${prefix}/${i}`);
+
+describe.each([
+  ['an agent', agent],
+  ['a gateway', gateway],
+])('%s', (_, start) => {
+  async function open(isSecure) {
+    const [started, cancelled] = [turnCounter(), turnCounter()];
+    return { started, cancelled, port: await start(started, cancelled, isSecure) };
+  }
+
+  async function openHttp2() {
+    const listener = await open(true);
+    const session = connectHttp2(`https://127.0.0.1:${listener.port}`, { rejectUnauthorized: false });
+    onTestFinished(() => session.destroy());
+    await once(session, 'remoteSettings');
+    const send = (path: string, method = 'GET') =>
+      session.request({ ':path': path, ':method': method }, { endStream: true }).on('error', () => undefined);
+    return { ...listener, session, send };
+  }
+
+  test.each(['resets', 'a disconnect'])(
+    'starts HTTP/2 watches in batches, and ends them so after %s',
+    async (end) => {
+      const { cancelled, send, session, started } = await openHttp2();
+      const streams = paths('/wait').map((path) => send(path));
+      await eventually(() => started.items.length === BURST, 'all requests');
+      expect(started.items).toEqual(paths('/wait'));
+      expect(started.maxPerTurn).toBeLessThanOrEqual(MAX_PER_TURN);
+      if (end === 'resets') for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+      else session.destroy();
+      await eventually(() => cancelled.items.length === BURST, 'all cancellations');
+      expect(cancelled.maxPerTurn).toBeLessThanOrEqual(MAX_PER_TURN);
+    },
+  );
+
+  test('leaves nothing of the HTTP/2 requests that end while they are queued', async () => {
+    const { cancelled, send, started } = await openHttp2();
+    const streams = paths('/wait').map((path) => send(path));
+    await eventually(() => started.items.length > 0, 'the first request');
+    for (const stream of streams) stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+    await once(send('/last'), 'response');
+    await eventually(() => cancelled.items.length === started.items.length - 1, 'all cancellations');
+  });
+
+  test('starts an HTTP/2 write ahead of queued reads', async () => {
+    const { send, started } = await openHttp2();
+    for (const path of paths('/wait')) send(path);
+    await once(send('/write', 'PUT'), 'response');
+    expect(started.items.indexOf('/write')).toBeLessThan(BURST);
+  });
+
+  // The first request of the second row moves the connection to node:http.
+  test.each([
+    ['simple', ''],
+    ['other', 'PUT /first HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n'],
+  ])('serves %s pipelined requests in batches, and in their order', async (_, first) => {
+    const { port, started } = await open(false);
+    const socket = connect(port, '127.0.0.1');
+    const requests = paths('/read').map((path) => `GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`);
+    socket.write(`${first}${requests.join('')}GET /last HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`);
+    const received = (await socket.toArray()).join('');
+    const expected = [...(first ? ['/first'] : []), ...paths('/read'), '/last'];
+    expect(started.items).toEqual(expected);
+    expect(received.match(/200 OK/g)).toHaveLength(expected.length);
+    expect(started.maxPerTurn).toBeLessThanOrEqual(MAX_PER_TURN);
+  });
+});
