@@ -1,11 +1,17 @@
 /** Enters and leaves maintenance mode, and drains the node's floating services. */
 
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
+import { parseRequestId } from '../../../shared/http/request-id.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { endOutput } from '../../../shared/model/timed-maintenance.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { LocalState } from '../local/local-state.ts';
 import { endOf, maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
+
+const MAX_REMEMBERED_REQUESTS = 1024;
+/** As long as the servers keep an idle write session. */
+const REMEMBERED_MS = 3_600_000;
 
 export interface MaintenanceOptions
   extends Pick<LocalAgentOptions, 'env' | 'nodeName' | 'log' | 'hostFloatingServices' | 'onDraining'> {
@@ -23,6 +29,8 @@ export class MaintenanceMode {
   #hostsFloating: boolean;
   /** Requests for maintenance mode that wait for the floating services to move away. */
   #drains = 0;
+  /** The monotonic times at which requests have set an end. The servers remember those for floating services. */
+  readonly #applied = new LruCache<string, number>(MAX_REMEMBERED_REQUESTS);
 
   constructor(options: MaintenanceOptions) {
     this.#options = options;
@@ -82,7 +90,18 @@ export class MaintenanceMode {
     if (before !== undefined && endOf(before) === undefined) return;
     const check = maintenanceCheck(nodeName, service, reason || (before?.check.Notes ?? ''));
     const Output = forMs === undefined ? '' : endOutput(env.clock.nowMs() + forMs);
-    await addCheck(caller, { ...check, Output }, forMs);
+    const isOwn = service === undefined || state.service(service.ID)?.floating === undefined;
+    const id = isOwn && forMs !== undefined ? parseRequestId(caller.requestId ?? '') : undefined;
+    const request = id && `${id.session} ${id.sequence} ${forMs} ${check.CheckID}`;
+    if (request === undefined) return addCheck(caller, { ...check, Output }, forMs);
+    // A retry must not postpone the end, even while the first attempt still waits for the servers.
+    const nowMs = env.clock.monotonicMs();
+    if (before !== undefined && nowMs - (this.#applied.get(request) ?? -Infinity) < REMEMBERED_MS) return;
+    this.#applied.set(request, nowMs);
+    await addCheck(caller, { ...check, Output }, forMs).catch((error: unknown) => {
+      this.#applied.delete(request);
+      throw error;
+    });
   }
 
   setHostFloatingServices(hosts: boolean): void {

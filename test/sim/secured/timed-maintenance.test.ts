@@ -95,6 +95,23 @@ describe.each([
       await expectEnd(cluster, endMs);
     }));
 
+  test('keeps its end when the caller repeats a request with the same idempotency key', () =>
+    SecuredCluster.run(async (cluster) => {
+      await register(cluster, home);
+      const { ID } = await cluster.ok('PUT', 'internal/proconsul/write-session');
+      const send = (sequence) =>
+        put(cluster, 'enable=true&for=1m', { headers: ['X-Proconsul-Request-Id', `${ID}.${sequence}.1`] });
+      await send(1);
+      const firstEndMs = await endMsOf(cluster);
+      await cluster.sleep(10_000);
+      await send(2);
+      const endMs = await endMsOf(cluster);
+      expect(endMs).toBeGreaterThan(firstEndMs);
+      await cluster.sleep(10_000);
+      for (const sequence of [2, 1]) expect((await send(sequence)).status).toBe(200);
+      await expectEnd(cluster, endMs);
+    }));
+
   test('refuses a bad duration, and stays as it was', () =>
     SecuredCluster.run(async (cluster) => {
       await register(cluster, home);
