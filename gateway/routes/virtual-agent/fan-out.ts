@@ -2,6 +2,7 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
+import { WARNING_HEADER, warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
   headerOf,
@@ -112,22 +113,25 @@ export function createFanOut(
     broadcast: (request) =>
       sendToAll(
         request,
-        (responses) => responses.find(({ status }) => status !== 200) ?? mergeRestarts(responses),
+        (responses) => responses.find(({ status }) => status !== 200) ?? mergeSuccesses(responses),
         allAgents(pool),
       ),
   };
 }
 
-/** Lists the settings that any agent could not reload. @returns undefined if there are none */
-function mergeRestarts(responses: readonly UpstreamResponse[]): UpstreamResponse | undefined {
-  const name = RESTART_HEADER.toLowerCase();
-  const keys = new Set(responses.flatMap(({ headers }) => headerOf(headers, name)?.split(', ') ?? []));
+/** The first response, with every agent's warning and the settings that any agent could not reload. */
+function mergeSuccesses(responses: readonly UpstreamResponse[]): UpstreamResponse | undefined {
   const [first] = responses;
-  if (first === undefined || keys.size === 0) return undefined;
-  return {
-    ...first,
-    headers: [...withoutHeaders(first.headers, new Set([name])), RESTART_HEADER, [...keys].sort().join(', ')],
-  };
+  if (first === undefined) return undefined;
+  const valuesOf = (name: string) =>
+    responses.flatMap(({ headers }) => headerOf(headers, name.toLowerCase()) ?? []);
+  const keys = new Set(valuesOf(RESTART_HEADER).flatMap((list) => list.split(', ')));
+  const headers = [
+    ...withoutHeaders(first.headers, new Set([RESTART_HEADER.toLowerCase(), WARNING_HEADER.toLowerCase()])),
+    ...(keys.size === 0 ? [] : [RESTART_HEADER, [...keys].sort().join(', ')]),
+    ...warningHeaders(new Set(valuesOf(WARNING_HEADER))),
+  ];
+  return { ...first, headers };
 }
 
 function reframed(

@@ -187,3 +187,11 @@ test('a deregistration ends it, and a service that becomes its agent’s own kee
     await register(cluster, (await maintenanceOf(cluster)).Node);
     await expectEnd(cluster, endMs);
   }));
+
+test('a request for all nodes warns of any node whose maintenance has no end', () =>
+  SecuredCluster.run(async (cluster) => {
+    await cluster.ok('PUT', 'agent/maintenance?enable=true', { via: 'server2' });
+    expect(warningOf(await cluster.call('PUT', 'agent/maintenance?enable=true&for=1m'))).toBeDefined();
+    await cluster.sleep(65_000);
+    expect(await cluster.ok('GET', 'health/state/critical')).toMatchObject([{ Node: 'server2' }]);
+  }));
