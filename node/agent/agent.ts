@@ -17,6 +17,7 @@ import {
   DRAIN_TAG,
   ISOLATED_TAG,
   isServerMember,
+  META_KEYS_TAG,
   namesBelowLevel,
   ORPHANS_TAG,
   SYNC_REFUSED_TAG,
@@ -413,6 +414,8 @@ export function createLocal(
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
     serversBelow: (level) => namesBelowLevel(pools.lan.members().filter(isServerMember), level),
+    serversAllowMetaKeys: () =>
+      pools.lan.members().some((member) => isServerMember(member) && META_KEYS_TAG in member.tags),
     createProbe: options.createProbe,
     createConnection: options.createConnection,
     manifest: options.manifest,

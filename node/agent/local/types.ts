@@ -23,6 +23,8 @@ export interface LocalAgentOptions extends Config {
   readonly clusterSize: () => number;
   /** The names of the known servers that lack a protocol level. */
   readonly serversBelow?: ((level: number) => readonly string[]) | undefined;
+  /** Whether any known server has `extended_meta_keys`. */
+  readonly serversAllowMetaKeys?: (() => boolean) | undefined;
   /** Called when the servers start or stop refusing this agent's catalog updates. */
   readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
   /** Called when a catalog update has reached no server for some seconds, and when that ends. */

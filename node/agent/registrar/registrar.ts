@@ -3,10 +3,12 @@
 import {
   type AdmitsKey,
   ANY_KEY,
+  extendedKeys,
   hasNewKey,
   keysHeldBy,
   META_KEYS_FEATURE,
   META_KEYS_LEVEL,
+  NO_KEY,
 } from '../../../shared/catalog/meta-keys.ts';
 import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { ConsulError, messageOf, refused } from '../../../shared/errors.ts';
@@ -23,7 +25,7 @@ import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { upgradeRequired } from '../../rpc/call-level.ts';
-import { catalogDefinitions, floatingInventory } from '../../rpc/endpoints.ts';
+import { catalogDefinitions, catalogHolders, floatingInventory } from '../../rpc/endpoints.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
@@ -45,7 +47,14 @@ import type { DeregisterServiceOptions, LocalAgent, RegisterServiceOptions } fro
 export interface RegistrarOptions
   extends Pick<
     LocalAgentOptions,
-    'agentToken' | 'backend' | 'datacenter' | 'extendedMetaKeys' | 'log' | 'nodeName' | 'serversBelow'
+    | 'agentToken'
+    | 'backend'
+    | 'datacenter'
+    | 'extendedMetaKeys'
+    | 'log'
+    | 'nodeName'
+    | 'serversAllowMetaKeys'
+    | 'serversBelow'
   > {
   readonly registry: Registry;
   readonly sync: Pick<AntiEntropy, 'pushed'>;
@@ -83,6 +92,7 @@ export function createRegistrar({
   extendedMetaKeys,
   log,
   nodeName,
+  serversAllowMetaKeys,
   serversBelow,
   registry,
   sync,
@@ -105,7 +115,40 @@ export function createRegistrar({
     return registry.state.service(serviceId)?.floating !== undefined;
   }
 
+  /**
+   * The leader decides about a floating service's extended keys. If the registration fails while no server has the setting,
+   * a new key is the reported fault, because Consul checks it before most others and needs no leader for that.
+   */
   async function registerService(
+    caller: AgentCaller,
+    definition: ServiceDefinition,
+    options: RegisterServiceOptions,
+  ): Promise<void> {
+    try {
+      await register(caller, definition, options);
+    } catch (error) {
+      // A conditional registration may be an undo, which brings back keys.
+      const isPlain = options.isFloating === true && options.cas === undefined;
+      if (isPlain && extendedKeys(definition.Meta).length > 0 && serversAllowMetaKeys?.() === false) {
+        const isHeld = await floatingKeys(serviceIdOf(definition), caller);
+        if (hasNewKey(definition.Meta, isHeld)) prepare(definition, options, () => isHeld);
+      }
+      throw error;
+    }
+  }
+
+  /** Admits the keys that a floating service may already have. */
+  async function floatingKeys(id: string, { token }: AgentCaller): Promise<AdmitsKey> {
+    if (registry.state.service(id) !== undefined) return isFloating(id) ? heldKeys(id) : ANY_KEY;
+    const options = { datacenter, token, consistency: 'stale' } as const;
+    return backend.read(catalogHolders, { kind: 'service', id }, options).then(
+      ({ value }) => (value.Carrier === null ? NO_KEY : ANY_KEY),
+      // A failed lookup leaves the registration's own error in place.
+      () => ANY_KEY,
+    );
+  }
+
+  async function register(
     caller: AgentCaller,
     definition: ServiceDefinition,
     options: RegisterServiceOptions,
@@ -116,7 +159,11 @@ export function createRegistrar({
     const floats =
       (options.isFloating === true || cas !== undefined) &&
       (placement !== undefined || registry.state.service(mainId) === undefined);
-    const prepared = prepare(definition, options, floats);
+    const prepared = prepare(definition, options, () =>
+      floats
+        ? ANY_KEY
+        : ownAdmission(mainId, { ...definition.Meta, ...definition.Connect?.SidecarService?.Meta }),
+    );
     for (const { checks, isSidecar, service } of prepared)
       authorizeRegistration(
         (isSidecar && options.sidecarCaller) || caller,
@@ -178,23 +225,24 @@ export function createRegistrar({
   function prepare(
     definition: ServiceDefinition,
     { source, isClaim }: RegisterServiceOptions,
-    floats: boolean,
+    admission: () => AdmitsKey,
   ): readonly PreparedService[] {
     try {
-      const wanted = { ...definition.Meta, ...definition.Connect?.SidecarService?.Meta };
-      // The leader decides about a floating service's keys.
-      const admitsMetaKey = floats ? ANY_KEY : ownAdmission(serviceIdOf(definition), wanted);
-      return prepareService(definition, source, { ...registry.prepareContext(), admitsMetaKey });
+      return prepareService(definition, source, { ...registry.prepareContext(), admitsMetaKey: admission() });
     } catch (error) {
       // The service's owner may accept what this agent's settings forbid, such as a script check.
       throw isClaim === true ? refused(CLAIM_REFUSED.text) : error;
     }
   }
 
+  function heldKeys(id: string): AdmitsKey {
+    const services = registry.state.services();
+    return keysHeldBy(services.get(id)?.Meta, services.get(sidecarIdOf(id))?.Meta);
+  }
+
   /** @throws ConsulError if an extended key is new, and a server could not store it */
   function ownAdmission(id: string, wanted: Service['Meta']): AdmitsKey {
-    const services = registry.state.services();
-    const isHeld = keysHeldBy(services.get(id)?.Meta, services.get(sidecarIdOf(id))?.Meta);
+    const isHeld = heldKeys(id);
     if (!extendedMetaKeys || !hasNewKey(wanted, isHeld)) return isHeld;
     const outdated = serversBelow?.(META_KEYS_LEVEL) ?? [];
     if (outdated.length > 0) throw upgradeRequired(META_KEYS_FEATURE, META_KEYS_LEVEL, outdated);

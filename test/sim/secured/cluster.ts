@@ -9,7 +9,7 @@ import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
 import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
-import { VERSION_TAG } from '../../../node/rpc/server-members.ts';
+import { META_KEYS_TAG, VERSION_TAG } from '../../../node/rpc/server-members.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
@@ -403,6 +403,7 @@ export class SecuredCluster {
     const lan = this.#join(host, {
       ...tags,
       ...(config.readReplica && { read_replica: '1' }),
+      ...(config.extendedMetaKeys && { [META_KEYS_TAG]: '1' }),
       [VERSION_TAG]: PRODUCT_VERSION,
       pc_http: `${host.ip}:${HTTP_PORT}`,
     });
