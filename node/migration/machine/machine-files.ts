@@ -16,6 +16,7 @@ import { dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { makeFolder } from '../../agent/data-dir.ts';
 import type { CheckRecord, ServiceRecord } from '../../agent/local/local-state.ts';
+import { endOf } from '../../agent/local/maintenance.ts';
 import {
   decodeCheck,
   decodeService,
@@ -106,6 +107,11 @@ export function dataFiles({ config, fromData, release }: Handover): {
   for (const record of checks) {
     const what = `the check ${record.check.CheckID}`;
     add(what, `checks/${nameOf(record.check.CheckID)}`, encodeCheck(record));
+    const end = endOf(record);
+    if (release !== undefined && end !== undefined)
+      problems.push(
+        `${what}: Consul would not end the maintenance at ${end}. Wait, disable it, or enable it without -for`,
+      );
     try {
       requirePermitted(record.definition ?? {}, record.source, config);
     } catch (error) {

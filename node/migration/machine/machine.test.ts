@@ -133,6 +133,16 @@ describe('the files', () => {
     expect([...files.values()].map((file) => JSON.parse(file).Service.Meta)).toEqual([{ team: 'shop' }]);
   });
 
+  test('are refused if Consul would never end a maintenance', () => {
+    const Check = { CheckID: '_node_maintenance', Type: 'maintenance', Status: 'critical' };
+    write('from/checks/a', { Check });
+    expect(dataFiles(handover()).problems).toEqual([]);
+    write('from/checks/a', { Check: { ...Check, Output: 'Maintenance ends at 2030-01-02T03:04:05Z' } });
+    expect(dataFiles(handover()).problems).toEqual([
+      expect.stringMatching(/^the check _node_maintenance: Consul would not end .* at 2030-01-02T03:04:05Z/),
+    ]);
+  });
+
   test('are restored by any number of undos, whether or not the handover began', () => {
     write('from/services/a', { Service: { ID: 'new' } });
     write('from/acl-tokens.json', { agent: 'secret' });
