@@ -1,7 +1,7 @@
 /** Validates service definitions in Consul's order and with its messages. */
 
 import { isIPv4, isIPv6 } from 'node:net';
-import { type AdmitsKey, extendedKeys, NO_KEY } from '../../../shared/catalog/meta-keys.ts';
+import { type AdmitsKey, extendedKeys, keyRefusalIn, NO_KEY } from '../../../shared/catalog/meta-keys.ts';
 import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
 import { portsProblem } from '../../../shared/catalog/service-ports.ts';
 import { weightsProblem } from '../../../shared/catalog/weights.ts';
@@ -39,7 +39,9 @@ export function validateFileService(definition: ServiceDefinition, admits: Admit
   const meta =
     serviceMetaProblem(Meta, admits) ??
     (admits === NO_KEY ? undefined : sidecarKeysProblem(definition, admits));
-  if (meta !== undefined) throw refused(`invalid meta for service ${Name}: ${meta}`);
+  // Only a reload gets here with such a key, from files that have the setting.
+  const hint = keyRefusalIn(meta ?? '') ? ' (extended_meta_keys takes effect only after a restart)' : '';
+  if (meta !== undefined) throw refused(`invalid meta for service ${Name}: ${meta}${hint}`);
   // Like Consul, files may give any initial status.
   validateParts(definition, (checks) => checks.forEach(assertValidCheck));
 }

@@ -649,6 +649,15 @@ describe('definitions from files', () => {
     expect(agent.checks().get('service:a')).toMatchObject({ Status: 'passing', Output: 'up', Notes: 'x' });
   });
 
+  it('name the setting that a Meta key needs, which a reload does not change', async () => {
+    agent = createAgent();
+    await agent.start(files('a'));
+    const services = [service({ Name: 'a', Meta: { 'a.b': 'c' } })];
+    await expect(agent.reloadDefinitions({ services, checks: [] })).rejects.toThrow(
+      /invalid characters.*extended_meta_keys.*restart/,
+    );
+  });
+
   it('change nothing when one of them is bad', async () => {
     agent = createAgent();
     await agent.start(files('a'));
