@@ -19,7 +19,7 @@ import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 const UNSUPPORTED = textResponse(400, TIMED_UNSUPPORTED);
 const NAME_THE_NODE = textResponse(
   400,
-  `This gateway cannot confirm that every agent would end the maintenance, so name one with X-Proconsul-Node. ${TIMED_UNSUPPORTED}`,
+  `This gateway cannot confirm that every agent would end the maintenance, so name one with X-Proconsul-Node, or call it directly. ${TIMED_UNSUPPORTED}`,
 );
 
 /** The value of `for`, if this request enables maintenance with one. */
