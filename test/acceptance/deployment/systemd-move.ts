@@ -206,11 +206,17 @@ EnvironmentFile=-/etc/default/missing`;
     dependents.push('newer');
     await machine.run('systemctl enable newer');
     await agent('check/pass/service:beating', {});
+    machine.write('/etc/proconsul.d/keys.json', JSON.stringify({ extended_meta_keys: true }));
     await machine.reboot();
     await expectOn('proconsul');
 
     await register({ Name: 'late', Check: FAILING });
-    await register({ Name: 'modern', Ports: [{ Name: 'http', Port: 80, Default: true }] });
+    await register({
+      Name: 'modern',
+      Ports: [{ Name: 'http', Port: 80, Default: true }],
+      Meta: { 'a.b': 'c' },
+    });
+    await agent('service/maintenance/modern?enable=true&for=1h', {});
     const added = {
       check: { id: 'disk', name: 'disk', ttl: '1h' },
       discard_check_output: true,
@@ -224,9 +230,11 @@ EnvironmentFile=-/etc/default/missing`;
       "watches differs in Consul's configuration",
       "the check disk is neither in Consul's configuration nor",
       'the service modern: Ports needs Consul 1.22',
+      'the service modern: Consul cannot store the Meta key a.b',
+      'the check _service_maintenance:modern: Consul would not end the maintenance',
     ])
       expect(refusal).toContain(reason);
-    await machine.run('rm /etc/proconsul.d/added.json');
+    await machine.run('rm /etc/proconsul.d/added.json /etc/proconsul.d/keys.json');
     await agent('reload', {});
     await agent('service/deregister/modern', {});
     expect(await machine.run(move('-back'))).toContain('m1 has moved to Consul');
