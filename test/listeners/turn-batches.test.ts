@@ -120,6 +120,14 @@ describe.each([
     expect(started.items.indexOf('/write')).toBeLessThan(BURST);
   });
 
+  test('serves the pipelined requests of a client that has closed its sending side', async () => {
+    const { port } = await open(false);
+    const socket = connect(port, '127.0.0.1');
+    const requests = paths('/v1/read').map((path) => `GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`);
+    socket.end(requests.slice(0, 500).join(''));
+    expect((await socket.toArray()).join('').match(/200 OK/g)).toHaveLength(500);
+  });
+
   // The first request of the second row moves the connection to node:http.
   test.each([
     ['simple', ''],

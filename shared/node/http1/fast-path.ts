@@ -135,6 +135,8 @@ class Http1Connection {
   #block: HeaderBlock | undefined;
   #requests = 0;
   #pipelined = 0;
+  /** Whether the next pipelined request waits for its turn. `#exchange` is then complete. */
+  #isYielding = false;
   #hasLargeBuffer = false;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
@@ -179,7 +181,7 @@ class Http1Connection {
   /** The client has closed its sending side. The connection closes after the requests that it has already sent. */
   end(): void {
     if (this.#exchange === undefined) this.#socket.end();
-    else if (this.#exchange.endsOnHalfClose()) this.#socket.destroySoon();
+    else if (!this.#isYielding && this.#exchange.endsOnHalfClose()) this.#socket.destroySoon();
   }
 
   closed(): void {
@@ -286,7 +288,8 @@ class Http1Connection {
       socket.once('drain', () => this.#onResponseSent(exchange));
       return;
     }
-    if (this.#unread !== undefined && ++this.#pipelined % TURN_BATCH === 0) {
+    this.#isYielding = this.#unread !== undefined && ++this.#pipelined % TURN_BATCH === 0;
+    if (this.#isYielding) {
       setImmediate(() => this.#onResponseSent(exchange));
       return;
     }
@@ -300,7 +303,8 @@ class Http1Connection {
     if (this.#unread === undefined) descriptorReserve.markIdle(socket, this.#requests);
     else this.#next(this.#unread);
     this.#countMemory();
-    if (socket.readableEnded) this.end();
+    // A request that completes within this turn does not wait, so it gets its response.
+    if (socket.readableEnded) setImmediate(() => this.end());
     if (this.#exchange === undefined && socket.isPaused() && socket[CONNECTION] === this) socket.resume();
   }
 
