@@ -34,7 +34,7 @@ export function createGauge({
 }
 
 /** Resolves when the total is 0, or after `limitMs`. Keeps the process alive meanwhile. */
-export async function untilIdle(gauge: Gauge, clock: Clock, limitMs: number): Promise<void> {
+export async function untilIdle(gauge: Pick<Gauge, 'total'>, clock: Clock, limitMs: number): Promise<void> {
   const deadlineMs = clock.monotonicMs() + limitMs;
   while (gauge.total() > 0 && clock.monotonicMs() < deadlineMs)
     await new Promise<void>((resolve) => clock.setTimer(IDLE_CHECK_MS, resolve, true));

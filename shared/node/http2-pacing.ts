@@ -8,8 +8,8 @@ import { BurstPacer, TURN_BATCH } from '../async/burst-pacer.ts';
 import type { Clock } from '../env.ts';
 import { requestBytes, requestMemory } from '../http/request-memory.ts';
 
-/** A write that waits here is lost if its client disconnects, so only an overload makes one wait. */
-const WRITES_PER_TURN = 8 * TURN_BATCH;
+/** Reads per turn beyond a full batch, for the callers of a proxy that have none queued. The scheduler sees only started ones. */
+const RESERVED_READS = TURN_BATCH / 4;
 /** Cancelled streams stay queued, so a connection's stream limit is no bound. */
 const MAX_WAITING = 32_768;
 
@@ -24,29 +24,49 @@ type StreamListener = (
 /** Shared, because a reloading client cancels on one connection and starts again on others. */
 const cancellations = new BurstPacer(TURN_BATCH);
 
-/** Calls `listener` for each stream in its turn, unless the stream has closed by then. */
+let queuedCount = 0;
+
+/** The streams of all connections that wait for their turn. */
+export function queuedStreams(): number {
+  return queuedCount;
+}
+
+/**
+ * Calls `listener` for each read in its turn, unless the stream has closed by then. A write starts at once, because it
+ * must run even if its client disconnects, and that destroys an unread body.
+ */
 export function onPacedStream(session: ServerHttp2Session, clock: Clock, listener: StreamListener): void {
   const reads = new BurstPacer(TURN_BATCH);
-  const writes = new BurstPacer(WRITES_PER_TURN);
+  const reserve = new BurstPacer(RESERVED_READS);
+  const queuedByCaller = new Map<string, number>();
+  const count = (caller: string, change: number, bytes: number): void => {
+    const queued = (queuedByCaller.get(caller) ?? 0) + change;
+    if (queued === 0) queuedByCaller.delete(caller);
+    else queuedByCaller.set(caller, queued);
+    queuedCount += change;
+    requestMemory.addToTotal(change * bytes, change * bytes);
+  };
   const serve: StreamListener = (stream, fields, rawHeaders, queuedMs) => {
     // A reload's new watches replace its cancelled ones.
     cancellations.runOneEarly();
     listener(stream, fields, rawHeaders, queuedMs);
   };
   session.on('stream', (stream, fields, _flags, rawHeaders) => {
-    const pacer = fields[':method'] === 'GET' ? reads : writes;
     stream.on('error', ignore);
-    if (pacer.take()) return serve(stream, fields, rawHeaders, 0);
+    if (fields[':method'] !== 'GET' || reads.take()) return serve(stream, fields, rawHeaders, 0);
+    const caller = `${fields['x-consul-token'] ?? fields.authorization} ${fields['x-forwarded-for']}`;
+    const isBehindOthers = reads.waiting > 0 && !queuedByCaller.has(caller);
+    if (isBehindOthers && reserve.take()) return serve(stream, fields, rawHeaders, 0);
     const arrivedMs = clock.monotonicMs();
     const bytes = requestBytes(fields[':path'] ?? '', rawHeaders);
-    requestMemory.addToTotal(bytes, bytes);
-    pacer.run(() => {
-      requestMemory.addToTotal(-bytes, -bytes);
+    count(caller, 1, bytes);
+    reads.run(() => {
+      count(caller, -1, bytes);
       if (!stream.closed && !stream.destroyed)
         serve(stream, fields, rawHeaders, clock.monotonicMs() - arrivedMs);
     });
     // Only the listener can refuse a request.
-    if (requestMemory.isShort || pacer.waiting > MAX_WAITING) pacer.runOneEarly();
+    if (requestMemory.isShort || reads.waiting > MAX_WAITING) reads.runOneEarly();
   });
 }
 

@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { connect as connectHttp2, constants } from 'node:http2';
 import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { openListener } from '../../gateway/adapters/node/listener.ts';
 import { EXCHANGE } from '../../gateway/http/exchange.ts';
@@ -70,6 +71,17 @@ async function gateway(started, cancelled, isSecure) {
 
 const paths = (prefix: string) => Array.from({ length: BURST }, (_, i) => `${prefix}/${i}`);
 
+/** With an empty SETTINGS frame. */
+const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1');
+
+/** A PUT without a body. A session of node:http2 cannot close right behind its requests. */
+function putFrame(streamId: number, path: string): Buffer {
+  const fields = `\x02\x03PUT\x87\x01\x01a\x04${String.fromCharCode(path.length)}${path}`;
+  const frame = Buffer.from(`\0\0${String.fromCharCode(fields.length)}\x01\x05\0\0\0\0${fields}`, 'latin1');
+  frame.writeUInt32BE(streamId, 5);
+  return frame;
+}
+
 describe.each([
   ['an agent', agent],
   ['a gateway', gateway],
@@ -118,6 +130,28 @@ describe.each([
     for (const path of paths('/wait')) send(path);
     await once(send('/write', 'PUT'), 'response');
     expect(started.items.indexOf('/write')).toBeLessThan(BURST);
+  });
+
+  // A proxy sends the requests of many callers over one connection.
+  test.each(['x-consul-token', 'authorization', 'x-forwarded-for'])(
+    'starts a read with another %s ahead of queued reads',
+    async (name) => {
+      const { session, started } = await openHttp2();
+      const send = (path: string, caller: string) =>
+        session.request({ ':path': path, [name]: caller }).on('error', () => undefined);
+      for (const path of paths('/wait')) send(path, 'busy');
+      await once(send('/read', 'other'), 'response');
+      expect(started.items.indexOf('/read')).toBeLessThan(BURST);
+    },
+  );
+
+  test('starts all HTTP/2 writes of a client that disconnects without waiting', async () => {
+    const { port, started } = await open(true);
+    const socket = connectTls({ port, host: '127.0.0.1', ALPNProtocols: ['h2'], rejectUnauthorized: false });
+    const writes = paths('/write').map((path, i) => putFrame(2 * i + 1, path));
+    socket.on('error', () => undefined).resume();
+    socket.end(Buffer.concat([PREFACE, ...writes]));
+    await eventually(() => started.items.length === BURST, 'all writes');
   });
 
   test('serves the pipelined requests of a client that has closed its sending side', async () => {

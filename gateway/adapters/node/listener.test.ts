@@ -281,6 +281,25 @@ test('shutdown sends GOAWAY and lets requests finish', async () => {
   await stopped;
 });
 
+test('shutdown responds to the streams that wait for their turn', async () => {
+  await reopen({ drainMs: 3000 });
+  const goaway = once(session, 'goaway');
+  const unanswered = [];
+  // Probes do not count as requests in progress.
+  const probe = async () => {
+    while (!session.closed && !session.destroyed) {
+      const stream = session.request({ ':path': '/health' }).on('error', () => undefined);
+      const { id } = stream;
+      await new Promise((resolve) => stream.resume().on('close', resolve));
+      if (stream.rstCode !== 0 || !stream.readableDidRead) unanswered.push(id);
+    }
+  };
+  await dispatch('/health');
+  await Promise.all([...Array.from({ length: 1000 }, probe), gateway.stop()]);
+  const [, lastAcceptedId] = await goaway;
+  expect(unanswered.filter((id) => id <= lastAcceptedId)).toEqual([]);
+});
+
 test.runIf(process.platform === 'linux')('queues a burst of connections while the event loop is busy', () => {
   const count = Math.min(800, Number(readFileSync('/proc/sys/net/core/somaxconn', 'utf8')));
   const burst = `let open = 0;

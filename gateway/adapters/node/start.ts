@@ -14,6 +14,7 @@ import {
   watchCertificates,
 } from '../../../shared/node/certificate-expiry.ts';
 import { descriptorUse, watchDescriptors } from '../../../shared/node/descriptor-use.ts';
+import { queuedStreams } from '../../../shared/node/http2-pacing.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
 import { reportMemoryRefusals } from '../../../shared/node/request-admission.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
@@ -190,8 +191,11 @@ async function drain(services: Services, listener: Listener): Promise<void> {
   const deadlineMs = clock.monotonicMs() + settings.drainMs;
   await sleep(clock, Math.min(MAX_LINGER_MS, settings.drainMs / 4));
   const closed = listener.close();
-  await untilIdle(inFlight, clock, deadlineMs - clock.monotonicMs());
-  if (inFlight.total() > 0) logger.warn('shutdown aborted in-flight requests', { count: inFlight.total() });
+  const total = () => inFlight.total() + queuedStreams();
+  await untilIdle({ total }, clock, deadlineMs - clock.monotonicMs());
+  // node:http2 sends the last responses at the end of the turn.
+  await new Promise(setImmediate);
+  if (total() > 0) logger.warn('shutdown aborted in-flight requests', { count: total() });
   listener.destroyConnections();
   await closed;
 }
