@@ -47,15 +47,19 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());
-  const hasMiddleware = app.routes.some(({ path }) => path === '/*');
   // As `app.use` middleware, the limits would cost over a tenth of the throughput.
   const limited = inOrder(
-    admission(services, { mayDetach: !hasMiddleware }),
+    admission(services, { mayDetach: !hasMiddleware(app) }),
     rateLimit(services.checkLimits),
     bodyLimit(services),
   );
   for (const [method, path, route] of apiRoutes(services)) app.on(method, path, limited(route));
   return app;
+}
+
+/** Whether something runs around every route, so that a waiting watch keeps its Hono context. */
+export function hasMiddleware(app: Hono): boolean {
+  return app.routes.some(({ handler, path }) => path === '/*' && handler.length > 1);
 }
 
 /** The first match responds. Each route gets admission control, the rate limits and the body limit. */

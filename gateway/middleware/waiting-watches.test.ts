@@ -6,8 +6,9 @@ import { queryObjects } from 'node:v8';
 import { Context } from 'hono';
 import { expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { hasMiddleware } from '../app.ts';
 import { FakePool } from '../testing/fake-pool.ts';
-import { startTestGateway } from '../testing/harness.ts';
+import { startTestApp, startTestGateway } from '../testing/harness.ts';
 
 const WATCHES = 100;
 
@@ -39,4 +40,20 @@ test.each([
     expect(headers).toMatchObject({ ':status': 200, 'x-consul-index': '10' });
     expect(headers['access-control-allow-origin']).toBe(changes.corsOrigins?.[0]);
   }
+});
+
+test.each([
+  [{}, false],
+  [{ accessLog: 'json' }, true],
+  [{ corsOrigins: ['https://a.example'] }, true],
+  [{ localOnly: true }, true],
+  [{ telemetryEndpoint: 'http://127.0.0.1:4318' }, true],
+])('the memory limit learns from the complete app whether %j adds middleware', async (changes, expected) => {
+  const pool = await FakePool.start(['s1']);
+  const gateway = startTestApp(pool, changes);
+  onTestFinished(async () => {
+    await gateway.stop();
+    await pool.stop();
+  });
+  expect(hasMiddleware(gateway.app)).toBe(expected);
 });

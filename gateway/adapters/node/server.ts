@@ -4,7 +4,6 @@ import cluster from 'node:cluster';
 import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { DETACHED_WAIT_BYTES, requestMemory } from '../../../shared/http/request-memory.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
 import { GATEWAY_CONDITIONS } from '../../../shared/members/conditions.ts';
 import { logOutput } from '../../../shared/node/log-output.ts';
@@ -53,12 +52,8 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   const processes = processCount(settings, availableParallelism());
   if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
   limitRequestMemory(settings.memoryLimitBytes, processes);
-  const { accessLog, corsOrigins, localOnly, telemetryEndpoint } = settings;
-  const hasMiddleware =
-    accessLog !== 'off' || corsOrigins.length > 0 || localOnly || telemetryEndpoint !== '';
-  if (!hasMiddleware) requestMemory.waitBytes = DETACHED_WAIT_BYTES;
   const starting = import('./start.ts').then(({ startGateway }) =>
-    startGateway({ settings: settingsPerProcess(settings, processes), logger }),
+    startGateway({ settings: settingsPerProcess(settings, processes), logger, ownsProcess: true }),
   );
   // A failed start is reported once, by the caller. The primary may still signal this worker afterwards.
   const started = starting.catch(() => undefined);

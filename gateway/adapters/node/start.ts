@@ -6,7 +6,7 @@ import { performance } from 'node:perf_hooks';
 import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
-import { requestMemory } from '../../../shared/http/request-memory.ts';
+import { DETACHED_WAIT_BYTES, requestMemory } from '../../../shared/http/request-memory.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   type CertificateSource,
@@ -20,7 +20,7 @@ import { reportMemoryRefusals } from '../../../shared/node/request-admission.ts'
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 import { onUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
-import { createApp } from '../../app.ts';
+import { createApp, hasMiddleware } from '../../app.ts';
 import { withLocalCopy } from '../../cache/store.ts';
 import { untilIdle } from '../../gauge.ts';
 import { createServices, type Services } from '../../services.ts';
@@ -40,6 +40,8 @@ export interface StartGatewayOptions {
   readonly settings: GatewaySettings;
   readonly logger: Logger;
   readonly env?: Env;
+  /** Whether nothing else in this process uses `requestMemory`. */
+  readonly ownsProcess?: boolean;
 }
 
 export interface RunningGateway {
@@ -61,6 +63,7 @@ export async function startGateway({
   settings,
   logger,
   env = realEnv,
+  ownsProcess = false,
 }: StartGatewayOptions): Promise<RunningGateway> {
   const { clock } = env;
   const { nodes, redisUrl, stateDir } = settings;
@@ -117,8 +120,9 @@ export async function startGateway({
   let listener: Listener;
   try {
     closers.push(await exportTelemetry(services));
+    const app = createApp(services);
+    if (ownsProcess && !hasMiddleware(app)) requestMemory.waitBytes = DETACHED_WAIT_BYTES;
     closers.push((await openDnsListener(services))?.close);
-    const { fetch } = createApp(services);
     listener = await openListener({
       ...settings,
       ...settings.listen,
@@ -126,7 +130,7 @@ export async function startGateway({
       awaitConnection: siblings?.awaitConnection,
       tls,
       clock,
-      fetch,
+      fetch: app.fetch,
       isDraining: services.isDraining,
     });
   } catch (error) {
