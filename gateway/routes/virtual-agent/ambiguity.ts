@@ -5,6 +5,7 @@
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { ASSIGNED_NODE_HEADER } from '../../../shared/http/placement-headers.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import {
   ambiguityText,
@@ -14,7 +15,7 @@ import {
 } from '../../../shared/model/ambiguous-writes.ts';
 import type { AmbiguityKind } from '../../../shared/model/gateway-warnings.ts';
 import { derivedHeaders } from '../../http/headers.ts';
-import { textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { textResponse, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';
 import { nameOf } from './agents.ts';
 import type { Call, Context, IdCall } from './call.ts';
@@ -23,6 +24,8 @@ import { hasOnlyRivalCopies } from './left-copies.ts';
 import { type Location, locate } from './lookup.ts';
 
 type Refusal = Promise<UpstreamResponse | undefined>;
+
+const SELECTING_HEADERS = new Set([ASSIGNED_NODE_HEADER.toLowerCase()]);
 
 /** A check ID that a registration gives to a service, or to the node if `serviceId` is empty. */
 export interface CheckClaim {
@@ -88,8 +91,10 @@ async function guardCheckIds(context: Context, call: Call, claims: readonly Chec
     ({ id, serviceId }) => ![id, id.replace(/:\d+$/, '')].includes(`service:${serviceId}`),
   );
   const guarded = refuses(context) ? chosen : chosen.slice(0, MAX_LOOKUPS_TO_WARN);
+  // The header selects the caller's instance, but a check ID is taken on any agent.
+  const request = { ...call.request, headers: withoutHeaders(call.request.headers, SELECTING_HEADERS) };
   const refusals = await inParallel(guarded, context.width, ({ id, serviceId }) =>
-    guardCheckId(context, { ...call, action: 'register', kind: 'check', id }, serviceId),
+    guardCheckId(context, { ...call, request, action: 'register', kind: 'check', id }, serviceId),
   );
   return refusals.find((refusal) => refusal !== undefined);
 }

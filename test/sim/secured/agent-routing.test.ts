@@ -76,6 +76,19 @@ test('a check ID stays taken after a restore, and while its agent is unreachable
     expect([await claim('a'), await claim('web')]).toEqual([400, 200]);
   }));
 
+test('a check ID on another agent stays taken for a registration that names its assigned agent', () =>
+  run(async (cluster) => {
+    await cluster.ok('PUT', 'agent/service/register', { body: WEB });
+    const assigned = await assignedAgent(cluster);
+    const other = CLIENTS.find((name) => name !== assigned);
+    await cluster.ok('PUT', 'agent/service/register', { body: CLAIMS.service('a'), via: other });
+    await cluster.sleep(1000);
+    const headers = ['X-Proconsul-Assigned-Node', assigned];
+    expect(
+      await cluster.call('PUT', 'agent/service/register', { body: CLAIMS.service('web'), headers }),
+    ).toMatchObject({ status: 400, text: expect.stringMatching(/^Ambiguous write/) });
+  }));
+
 test("a move keeps a check's latest output", () =>
   run(async (cluster) => {
     await cluster.ok('PUT', 'agent/service/register', { body: WEB });
