@@ -30,7 +30,9 @@ export async function refusalAfter(
   request: UpstreamRequest,
 ): Promise<UpstreamResponse> {
   const length = request.body.kind === 'stream' ? request.body.length : undefined;
-  if (length === undefined || !(error instanceof UpstreamError) || error.kind !== 'broken') throw error;
+  // The probe's first byte must not complete the request.
+  if (length === undefined || length <= 1) throw error;
+  if (!(error instanceof UpstreamError) || error.kind !== 'broken') throw error;
   const ended = Promise.withResolvers<void>();
   async function* chunks(): AsyncGenerator<Uint8Array> {
     // Some clients send the headers only with the first byte.
