@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { scriptedPool } from '../testing/scripted-pool.ts';
+import { isUsable } from './node-pool.ts';
 
 describe.each([
   ['a process', true],
@@ -40,6 +41,20 @@ describe.each([
     expect(await missing()).toMatch(/^(http:\/\/gone|\*)$/);
     pool.note(pool.byUrl('http://gone'), 'broken', clock.monotonicMs());
     expect(await missing()).toMatch(/^(http:\/\/gone|\*)$/);
+  });
+
+  test('prefers an ejected agent to it', async () => {
+    const { clock, pool } = await setUp();
+    const nowMs = clock.monotonicMs();
+    for (const name of ['s1', 's2']) pool.note(pool.byUrl(`http://${name}`), 'broken', nowMs);
+    expect(pool.pick({ kind: 'any' }, new Set(), nowMs, Number.POSITIVE_INFINITY).name).toMatch(/^s/);
+  });
+
+  test('uses it once a listing names it', async () => {
+    const { clock, pool } = await setUp();
+    const agent = { url: 'http://gone', name: 'gone', role: 'server', isAlive: true, isLeader: false };
+    pool.apply([agent], clock.monotonicMs());
+    expect(isUsable(pool.byUrl(agent.url), clock.monotonicMs())).toBe(true);
   });
 
   test('uses it once it responds', async () => {

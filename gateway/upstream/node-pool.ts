@@ -247,7 +247,9 @@ export class NodePool {
     if (open.length > 0)
       return this.#choose(isAnyCutOff && prefer.kind === 'any' ? SERVER : prefer, open, nowMs);
     if (cutOff.length > 0) return this.#choose(prefer, cutOff, nowMs);
-    return unhealthy.sort((a, b) => retryAtMs(a.circuit) - retryAtMs(b.circuit))[0];
+    return unhealthy.sort(
+      (a, b) => Number(a.isSilent) - Number(b.isSilent) || retryAtMs(a.circuit) - retryAtMs(b.circuit),
+    )[0];
   }
 
   #choose(prefer: Exclude<Preference, { kind: 'only' }>, open: readonly PoolNode[], nowMs: number) {
@@ -280,6 +282,7 @@ export class NodePool {
     this.#nodes.set(url, node);
     const isNew = agent.isAlive && agent.name !== '' && (!node.isAlive || node.name === '');
     if (isNew) node.circuit = step(node.circuit, 'joined', nowMs, 0);
+    if (agent.name !== '') node.isSilent = false;
     node.name = agent.name;
     node.role = agent.role;
     node.address = agent.address ?? '';
