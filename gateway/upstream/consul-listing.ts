@@ -69,18 +69,22 @@ export function createConsulLister({ seeds, width, isLongRunning, clock, product
   };
 
   return async (get: Get): Promise<PoolListing> => {
-    // The choice between Consul and Proconsul has already waited for these.
-    for (const url of seeds) {
-      if (reports.has(url) || !product?.wasSilent(url)) continue;
-      reports.set(url, { ...NO_RESPONSE, url, atMs: clock.monotonicMs() });
-    }
     const awaited = new Set(seeds.filter((url) => !mayLag(url)));
+    const isAnyAwaited = (): boolean => {
+      // The choice between Consul and Proconsul has already given these their time.
+      for (const url of awaited) {
+        if (reports.has(url) || !product?.wasSilent(url)) continue;
+        reports.set(url, { ...NO_RESPONSE, url, atMs: clock.monotonicMs() });
+        awaited.delete(url);
+      }
+      return awaited.size > 0;
+    };
     // Each agent takes two requests.
     const round = inParallel(seeds, Math.ceil(width / 2), async (url) => {
       await update(url, get);
       awaited.delete(url);
     });
-    while (!(await endsWithin(round, PATIENCE_MS, clock)) && awaited.size > 0);
+    while (!(await endsWithin(round, PATIENCE_MS, clock)) && isAnyAwaited());
     return listingOf(seeds.flatMap((url) => reports.get(url) ?? []));
   };
 }

@@ -20,7 +20,7 @@ describe.each([
   ['Node.js', true],
   ['Workers', false],
 ])('on %s', (_, isLongRunning) => {
-  /** @param agents `consul`, `proconsul`, `masked` (a proxy hides the internal paths), `down` or `silent`, by name */
+  /** @param agents `consul`, `proconsul`, `masked` (a proxy hides the internal paths), `refusing` (Proconsul without the gateway's token), `down` or `silent`, by name */
   async function setUp(agents, settings = {}, durableState = undefined, cluster = { migration: 'none' }) {
     const env = simulatedEnv(1);
     const startMs = env.clock.monotonicMs();
@@ -31,10 +31,12 @@ describe.each([
     const respond = (name, { headers, method, target }) => {
       const kind = agents[name];
       if (kind === 'down') throw new UpstreamError('not-sent', 'refused');
-      if (kind !== 'proconsul' && target.startsWith('/v1/internal/')) return textResponse(404, '');
+      if (['consul', 'masked'].includes(kind) && target.startsWith('/v1/internal/'))
+        return textResponse(404, '');
       const wanted = headerOf(headers, CLUSTER_HEADER);
       if (kind !== 'consul' && wanted && !wanted.startsWith(ID))
         return textResponse(421, `The request is for cluster ${wanted}`);
+      if (kind === 'refusing' && target === POOL_PATH) return textResponse(403, 'ACL not found');
       if (method === 'OPTIONS') return textResponse(200, '');
       if (target.startsWith('/v1/status/leader')) return json('10.0.0.1:8300');
       if (target === '/v1/agent/self') return json({ Config: { NodeName: name, Server: name[0] === 's' } });
@@ -78,6 +80,9 @@ describe.each([
     });
     if (isLongRunning) gateway.poller.start();
     const listed = gateway.poller.refresh().then(() => env.clock.monotonicMs() - startMs);
+    const firstListed = listed.then(() =>
+      gateway.pool.nodes().flatMap((node) => (node.isAlive ? node.name : [])),
+    );
     const pass = async (seconds) => {
       for (let i = 0; i < seconds; i++) {
         void gateway.poller.refreshIfStale();
@@ -99,7 +104,7 @@ describe.each([
     const products = async () => [...new Set((await served()).map((each) => each.split(' ')[0]))];
     const urls = () => gateway.pool.nodes().map(({ url }) => url.slice('http://'.length));
     await pass(3);
-    return { cluster, gateway, lines, listed, pass, products, urls };
+    return { cluster, firstListed, gateway, lines, listed, pass, products, urls };
   }
 
   test.each([
@@ -140,6 +145,20 @@ describe.each([
     agents.c2 = other;
     await pass(5);
     expect(await products()).toEqual([other]);
+  });
+
+  test('a gateway of Consul changes over to a cluster that does not know its token', async () => {
+    const agents = { c1: 'consul', c2: 'consul' };
+    const { pass, products } = await setUp(agents);
+    Object.assign(agents, { c1: 'refusing', c2: 'refusing' });
+    await pass(5);
+    expect(await products()).toEqual(['refusing']);
+  });
+
+  test("Consul's first listing includes a slow first entry", async () => {
+    const { firstListed, pass } = await setUp({ slow: 'consul', s1: 'consul' }, { pollMs: 60_000 });
+    await pass(4);
+    expect(await firstListed).toEqual(['slow', 's1']);
   });
 
   test('an outage of Consul leads to Proconsul only after the migration has finished', async () => {

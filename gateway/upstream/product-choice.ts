@@ -95,7 +95,7 @@ export class ProductChoice {
   /** Whether the first choice has just waited for this seed in vain. */
   wasSilent(url: string): boolean {
     const atMs = this.#silentAtMs.get(url);
-    return atMs !== undefined && this.#options.clock.monotonicMs() - atMs < FIRST_CHOICE_MS;
+    return atMs !== undefined && this.#options.clock.monotonicMs() - atMs < TIMEOUT_MS;
   }
 
   /** The transport, on which an agent of the other product looks unreachable. */
@@ -172,9 +172,9 @@ export class ProductChoice {
     const { clock } = this.#options;
     const startMs = clock.monotonicMs();
     const isConsul = this.#product === 'consul';
-    const response = await (isConsul
-      ? this.#sendToConsul(url, request)
-      : this.#options.transport.send(url, request));
+    const sent = isConsul ? this.#sendToConsul(url, request) : this.#options.transport.send(url, request);
+    if (this.#product === undefined) sent.catch((error: unknown) => this.#noteSilence(url, error));
+    const response = await sent;
     this.#hasIdentity ||= headerOf(response.headers, CLUSTER_HEADER) !== undefined;
     if (response.status === (isConsul ? 404 : 200) && this.#product !== undefined) return response;
     const arrivedMs = clock.monotonicMs();
@@ -236,7 +236,8 @@ export class ProductChoice {
         const again = examined.then((first) => (isProduct(first) ? first : this.#examine(seed)));
         found = await Promise.race([again, sleep(clock, Math.max(0, endMs - clock.monotonicMs()))]);
       }
-      if (found === undefined) this.#silentAtMs.set(seed, clock.monotonicMs());
+      // Consul's first listing waits for the request's timeout instead, because a missing agent hides its instances.
+      if (found === undefined && response.status === 200) this.#silentAtMs.set(seed, clock.monotonicMs());
       return found;
     };
     if (isLongRunning) return (await Promise.all(earlier.map(examine))).find(isProduct);
@@ -263,23 +264,33 @@ export class ProductChoice {
   /** @param response to a request for the pool endpoint */
   async #classify(url: string, response: UpstreamResponse): Promise<Finding> {
     if (response.status === 200) return Array.isArray(jsonOf(response)) ? 'proconsul' : 'unclear';
-    if (response.status !== 404) return 'unclear';
+    // A new cluster may not know the token yet. Its agents check the fence first.
+    const mayRefuseToken = response.status === 403 && this.#product === 'consul';
+    if (response.status !== 404 && !mayRefuseToken) return 'unclear';
     if (this.#product === undefined) this.#withoutPool.add(url);
     // A proxy may hide Proconsul's internal paths, or have no agent behind it.
     const status = (await this.#ask(url, PING.method, PING.target, CONSUL_FENCE))?.status;
-    return status === WRONG_CLUSTER_STATUS ? 'proconsul' : status === 200 ? 'consul' : 'unclear';
+    if (status === WRONG_CLUSTER_STATUS) return 'proconsul';
+    return status === 200 && !mayRefuseToken ? 'consul' : 'unclear';
   }
 
   /** @returns undefined if the agent does not respond */
   async #ask(url: string, method: string, target: string, more: HeaderList = []) {
     const { token, transport } = this.#options;
     const headers = [...credentials(token), LOOKUP_HEADER, IGNORED, ...more];
+    const isFirstChoice = this.#product === undefined;
     try {
       return await transport.send(url, shortRequest(method, target, headers));
     } catch (error) {
       if (!(error instanceof UpstreamError) || error.kind === 'over-limit') throw error;
+      if (isFirstChoice) this.#noteSilence(url, error);
       return undefined;
     }
+  }
+
+  #noteSilence(url: string, error: unknown): void {
+    if (error instanceof UpstreamError && error.kind === 'timeout')
+      this.#silentAtMs.set(url, this.#options.clock.monotonicMs());
   }
 
   #note(url: string, found: Finding | undefined): void {
