@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../testing/simulated-env.ts';
-import { interruptionPacer } from './burst-pacer.ts';
+import { BurstPacer, interruptionPacer } from './burst-pacer.ts';
 
 test('a burst runs in order and in batches, and later work runs at once', () => {
   const { clock } = simulatedEnv(1);
@@ -12,4 +12,22 @@ test('a burst runs in order and in batches, and later work runs at once', () => 
   clock.advance(1000);
   pacer.run(() => done.push('later'));
   expect(done).toEqual([...all, 'later']);
+});
+
+test('work keeps its order when some runs early and more arrives', () => {
+  const batches = [];
+  const done = [];
+  const pacer = new BurstPacer(2, (next) => batches.push(next));
+  const add = (...items: number[]) => {
+    for (const item of items) pacer.run(() => done.push(item));
+  };
+  add(1, 2, 3, 4);
+  pacer.runOneEarly();
+  add(5, 6);
+  expect([done, pacer.waiting]).toEqual([[1, 2, 3], 3]);
+  batches.shift()();
+  expect([done, pacer.waiting]).toEqual([[1, 2, 3, 4, 5], 1]);
+  batches.shift()();
+  pacer.runOneEarly();
+  expect([done, pacer.waiting]).toEqual([[1, 2, 3, 4, 5, 6], 0]);
 });

@@ -5,11 +5,13 @@ import type { Clock } from '../env.ts';
 /** The requests, cancellations or responses of one source that are handled before other work gets a turn. They take 5 to 10 ms. */
 export const TURN_BATCH = 64;
 
-/** Invariant: a batch is scheduled while `#started` is positive. Each request has at most one entry in `#waiting`. */
+/** Invariant: a batch is scheduled while `#started` is positive. Each request has at most one entry in the queue. */
 export class BurstPacer {
   readonly #batchSize: number;
   readonly #schedule: (nextBatch: () => void) => unknown;
-  readonly #waiting: (() => void)[] = [];
+  /** The queue is `#older` from its end, then `#newer`. `shift` would copy all of an array above about 16,000 entries. */
+  #older: (() => void)[] = [];
+  #newer: (() => void)[] = [];
   #started = 0;
 
   /** @param schedule by default, each event-loop turn runs one batch */
@@ -22,23 +24,27 @@ export class BurstPacer {
   }
 
   get waiting(): number {
-    return this.#waiting.length;
+    return this.#older.length + this.#newer.length;
   }
 
   /** Runs the work at once, unless the current batch is full. */
   run(work: () => void): void {
     if (this.take()) work();
-    else this.#waiting.push(work);
+    else this.#newer.push(work);
   }
 
   /** Runs the oldest waiting work ahead of its batch. */
   runOneEarly(): void {
-    this.#waiting.shift()?.();
+    if (this.#older.length === 0 && this.#newer.length > 0) {
+      this.#older = this.#newer.reverse();
+      this.#newer = [];
+    }
+    this.#older.pop()?.();
   }
 
   /** @returns undefined if the work fits into the current batch, otherwise a promise for a later one */
   admit(): Promise<void> | undefined {
-    return this.take() ? undefined : new Promise((resolve) => this.#waiting.push(resolve));
+    return this.take() ? undefined : new Promise((resolve) => this.#newer.push(resolve));
   }
 
   /** Takes a place in the current batch, if it has one. */
@@ -50,7 +56,7 @@ export class BurstPacer {
 
   readonly #nextBatch = (): void => {
     this.#started = 0;
-    for (const work of this.#waiting.splice(0, this.#batchSize)) this.run(work);
+    while (this.waiting > 0 && this.take()) this.runOneEarly();
   };
 }
 
