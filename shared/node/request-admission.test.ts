@@ -5,10 +5,11 @@ import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { CallerTable } from '../callers/caller-table.ts';
+import { inOrder } from '../http/http-pipelining.ts';
 import { RequestMemory, requestBytes, requestMemory } from '../http/request-memory.ts';
 import { eventually } from '../testing/eventually.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
-import { admitting, openAccount } from './request-admission.ts';
+import { admitting, closeAccount, openAccount } from './request-admission.ts';
 
 const MIB = 2 ** 20;
 const BODY = 'x'.repeat(100_000);
@@ -52,6 +53,33 @@ test.each([
 test('an incomplete head behind an upload is counted', async () => {
   const sockets = await send(`${UPLOAD}GET / HTTP/1.1\r\nX-Padding: ${BODY.slice(0, 60_000)}`);
   await eventually(() => sockets.filter(({ destroyed }) => destroyed).length > 200);
+});
+
+test.each([
+  ['HTTP/1.1', ''],
+  ['an upgraded protocol', 'GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: a\r\n\r\n'],
+])('each queued response closes once when a connection of %s ends', async (_, last) => {
+  const responses = [];
+  const closed = [];
+  const serve = inOrder(({ url }, response) => url === '/blocking' || response.end(BODY));
+  const server = createServer(
+    admitting((incoming, response) => {
+      responses.push(response.on('close', () => closed.push(incoming.url)));
+      serve(incoming, response);
+    }),
+  )
+    .on('connection', (socket) => openAccount(socket, 65_536))
+    .on('upgrade', (_, socket) => closeAccount(socket));
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const urls = ['/blocking', '/large1', '/large2'];
+  const client = connect(server.address().port, '127.0.0.1').on('error', () => undefined);
+  client.write(urls.map((url) => `GET ${url} HTTP/1.1\r\nHost: a\r\n\r\n`).join('') + last);
+  await eventually(() => responses.length === urls.length);
+  await once(responses[0].socket.destroy(), 'close');
+  await new Promise(setImmediate);
+  expect(closed.sort()).toEqual(urls);
+  expect(responses.map(({ destroyed }) => destroyed)).toEqual([true, true, true]);
 });
 
 test('watchers with a 7 kB cookie leave room for heartbeats and uploads', () => {

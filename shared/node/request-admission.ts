@@ -91,7 +91,7 @@ export function reportMemoryRefusals(log: Logger, count: (isRouted: boolean) => 
 
 /** The memory that one HTTP/1 connection has charged to `requestMemory`. */
 interface Account {
-  /** Pipelined responses emit no 'close' when their connection ends. */
+  /** The responses that have not closed, with the bytes of their requests. */
   readonly requests: Map<ServerResponse, number>;
   /** The latest request, until the chunk with its last byte has been counted. */
   arriving: IncomingMessage | undefined;
@@ -133,11 +133,23 @@ export function openAccount(socket: Socket, maxHeaderBytes: number, clock: Clock
     sweeps.cancel();
     requestMemory.resizeUnparsed(unparsedBytes, 0);
     for (const bytes of account.requests.values()) requestMemory.release(bytes);
+    const pending = [...account.requests.keys()];
     account.requests.clear();
+    if (socket.destroyed) closeQueued(pending);
+    else if (pending.length > 0) socket.once('close', () => closeQueued(pending));
   };
   const account: Account = { requests: new Map(), arriving: undefined, surplusBytes: 0, served: 0, close };
   accounts.set(socket, account);
   socket.on('data', received).on('close', close);
+}
+
+/** Node.js 22 never closes the responses that wait for their socket, so what they hold would not be released. */
+function closeQueued(responses: readonly ServerResponse[]): void {
+  for (const response of responses.filter(({ socket }) => socket === null)) {
+    response.destroy();
+    // Later releases have emitted the event by then.
+    process.nextTick(() => response.closed || response.emit('close'));
+  }
 }
 
 function noteIdleness(socket: Duplex): void {
