@@ -35,7 +35,7 @@ export class BalanceScan {
   tick(tables: Tables, hosts: readonly Host[], room: number, nowMs: number): PlannedMove[] {
     this.#noteHosts(hosts, nowMs);
     if (this.#unvisited.length === 0 && nowMs >= this.#nextPassMs) this.#startPass(tables, nowMs);
-    const isPinned = createPins(tables);
+    const pinOf = createPins(tables);
     const planned: PlannedMove[] = [];
     const limit = Math.min(room, MOVES_PER_TICK);
     for (let hashes = 0; hashes < HASHES_PER_TICK && planned.length < limit; hashes += hosts.length + 1) {
@@ -44,8 +44,8 @@ export class BalanceScan {
       const record = tables.floating.get(nameKey(id));
       if (record === undefined) continue;
       // A pin can only prevent a move, and finding the pins reads every placement.
-      if (betterHosts(record, false, hosts).length === 0) continue;
-      const better = betterHosts(record, isPinned(record), hosts);
+      if (betterHosts(record, 'none', hosts).length === 0) continue;
+      const better = betterHosts(record, pinOf(record), hosts);
       const settledMs = this.#hosts.get(better[0]?.key ?? '')?.settledMs;
       if (settledMs === undefined) continue;
       if (nowMs < settledMs) this.#nextPassMs = Math.min(this.#nextPassMs, settledMs);

@@ -65,7 +65,7 @@ export class Balancer {
     const { context, hosts } = this.#parts;
     const planFor = (record: FloatingRecord): PlannedMove => ({
       record,
-      hosts: betterHosts(record, hosts.isPinned(record), hosts.all()),
+      hosts: betterHosts(record, hosts.pinOf(record), hosts.all()),
     });
     const move = async (plan: PlannedMove) => {
       // The service may have changed during the pause or earlier moves.
@@ -92,7 +92,7 @@ export class Balancer {
     const { context, hosts } = this.#parts;
     if (this.#mover.isMoving(record.id) || !this.#backoff.mayMove(record.id, this.#nowMs())) return;
     const pair = [hosts.get(record.node) ?? [], hosts.get(witness) ?? []].flat();
-    if (!destinations(record, hosts.isPinned(record), pair).some(({ name }) => name === witness)) return;
+    if (!destinations(record, hosts.pinOf(record), pair).some(({ name }) => name === witness)) return;
     if (!(await this.#mover.move(record, [witness], check))) return;
     this.#backoff.moved(record.id, this.#nowMs());
     context.metrics.counter(MOVES, { reason: 'disagreement' }).add();

@@ -7,6 +7,7 @@ import { betterHosts, homesOf, isAwayFromHome, machineOf } from './hosts.ts';
 import type { LiveMover } from './live-mover.ts';
 import { MoveBackoff } from './move-backoff.ts';
 import type { FloatingParts } from './parts.ts';
+import { hasSession } from './pins.ts';
 
 /** Bounds the work of one tick to a few milliseconds. Comparing a service with one agent is one step. */
 const STEPS_PER_TICK = 200_000;
@@ -50,9 +51,10 @@ export class Homecomings {
 
   async #move(record: FloatingRecord): Promise<void> {
     const { context, hosts, mailboxes } = this.#parts;
+    if (hasSession(context.tables(), record)) return;
     const { clock } = context.env;
     const homes = homesOf(record, hosts.all());
-    const nodes = betterHosts(record, false, hosts.all())
+    const nodes = betterHosts(record, 'none', hosts.all())
       .filter((host) => homes.includes(host))
       .map(({ name }) => name)
       .filter((name) => mailboxes.isResponsive(name));

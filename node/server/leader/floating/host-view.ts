@@ -5,7 +5,7 @@ import type { FloatingRecord } from '../../../state/records.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { type Host, hostsOf } from './hosts.ts';
 import type { LinkFindings } from './link-findings.ts';
-import { createPins } from './pins.ts';
+import { createPins, type Pin } from './pins.ts';
 
 /** Invariant: nothing is cached for longer than the time between two calls of `invalidate`. */
 export class HostView {
@@ -16,7 +16,7 @@ export class HostView {
   /** Likewise for the agents that are about to stop, which have no tag. */
   readonly #stopping = new Map<string, number>();
   #hosts: readonly Host[] | undefined;
-  #pins: ((record: FloatingRecord) => boolean) | undefined;
+  #pins: ((record: FloatingRecord) => Pin) | undefined;
 
   constructor(context: LeaderContext, findings: LinkFindings) {
     this.#context = context;
@@ -39,7 +39,7 @@ export class HostView {
     return this.all().find(({ key }) => key === own);
   }
 
-  isPinned(record: FloatingRecord): boolean {
+  pinOf(record: FloatingRecord): Pin {
     this.#pins ??= createPins(this.#context.tables());
     return this.#pins(record);
   }

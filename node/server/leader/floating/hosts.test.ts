@@ -21,24 +21,25 @@ const SCRIPT = { ScriptArgs: ['true'] };
 
 test('a service leaves a server for a client agent, and then stays', () => {
   const hosts = [host('s1'), host('c1')];
-  expect([names(betterHosts(on('s1'), false, hosts)), betterHosts(on('c1'), false, hosts)]).toEqual([
+  expect([names(betterHosts(on('s1'), 'none', hosts)), betterHosts(on('c1'), 'none', hosts)]).toEqual([
     'c1',
     [],
   ]);
 });
 
 test.each([
-  ['the destination has opted out', on('s1'), false, [host('c1', { isDraining: true })]],
-  ['a node check of the destination fails', on('s1'), false, [host('c1', { isHealthy: false })]],
-  ['the destination runs no scripts', on('s1', SCRIPT), false, [host('c1')]],
-  ['its address would change', on('s1', {}, ''), false, [host('c1')]],
-  ['an alias check or a session depends on its node', on('s1'), true, [host('c1')]],
-])('a service is not rebalanced if %s', (_, record, isPinned, others) => {
-  expect(betterHosts(record, isPinned, [host('s1', { runsScripts: true }), ...others])).toEqual([]);
+  ['the destination has opted out', on('s1'), 'none', [host('c1', { isDraining: true })]],
+  ['a node check of the destination fails', on('s1'), 'none', [host('c1', { isHealthy: false })]],
+  ['the destination runs no scripts', on('s1', SCRIPT), 'none', [host('c1')]],
+  ['its address would change', on('s1', {}, ''), 'none', [host('c1')]],
+  ['an alias check depends on its node', on('s1'), 'alias', [host('c1')]],
+  ['a session depends on its node', on('s1'), 'session', [host('c1')]],
+])('a service is not rebalanced if %s', (_, record, pin, others) => {
+  expect(betterHosts(record, pin, [host('s1', { runsScripts: true }), ...others])).toEqual([]);
 });
 
 test('a drain moves even a pinned service without an address', () => {
-  expect(names(betterHosts(on('c1', {}, ''), true, [host('c1', { isDraining: true }), host('s1')]))).toBe(
+  expect(names(betterHosts(on('c1', {}, ''), 'alias', [host('c1', { isDraining: true }), host('s1')]))).toBe(
     's1',
   );
 });
@@ -74,14 +75,14 @@ test("a check of localhost runs only on its agent's machine or the service's", (
   const record = on('s1', { HTTP: 'http://localhost:9100/' });
   expect(names(witnesses(record, { TCP: ':80' }, 0, hosts))).toBe('c2 s2');
   expect(witnesses(record, { TCP: '192.0.2.1:80' }, 0, hosts)).toHaveLength(3);
-  expect(names(betterHosts(record, false, hosts))).not.toContain('c1');
+  expect(names(betterHosts(record, 'none', hosts))).not.toContain('c1');
 });
 
 test('an agent that would ignore status codes neither gets nor witnesses their check, and gives it up', () => {
   const check = { HTTP: 'http://x/', PassingStatusCodes: [401] };
   const hosts = [host('c1'), host('c2'), host('s1', { knowsStatusCodes: true })];
   const choices = (record) =>
-    [successors(record, hosts), witnesses(record, check, 0, hosts), betterHosts(record, false, hosts)].map(
+    [successors(record, hosts), witnesses(record, check, 0, hosts), betterHosts(record, 'none', hosts)].map(
       names,
     );
   expect(choices(on('s1', check))).toEqual(['', '', '']);
@@ -93,8 +94,8 @@ describe('a check of a container or unit', () => {
   const CONTAINER = { DockerContainerID: 'cache', ScriptArgs: ['true'] };
   const home = (traits) => host('s1', { address: '192.0.2.1', ...traits });
   const others = [host('c1', { runsScripts: true }), host('c2', { runsScripts: true })];
-  const choices = (record, hosts, isPinned = false) => ({
-    better: names(betterHosts(record, isPinned, hosts)),
+  const choices = (record, hosts, pin = 'none') => ({
+    better: names(betterHosts(record, pin, hosts)),
     witnesses: names(witnesses(record, record.parts[0].checks[0].definition, 0, hosts)),
   });
 
@@ -102,9 +103,9 @@ describe('a check of a container or unit', () => {
     ['a unit', UNIT, {}],
     ['a container', CONTAINER, { runsScripts: true }],
     ['a machine whose node check fails', UNIT, { isHealthy: false }],
-  ])('goes to its machine, even if it is pinned: %s', (_, check, traits) => {
+  ])('goes to its machine, even if an alias check pins it: %s', (_, check, traits) => {
     const hosts = [...others, home(traits)];
-    expect(choices(on('c1', check), hosts, true)).toEqual({ better: 's1', witnesses: 's1' });
+    expect(choices(on('c1', check), hosts, 'alias')).toEqual({ better: 's1', witnesses: 's1' });
     expect(successors(on('c0', check), hosts)[0].name).toBe('s1');
   });
 

@@ -20,7 +20,7 @@ import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { type HostRestriction, mayHost } from '../../floating-hosts.ts';
-import { localAliasOf } from './pins.ts';
+import { localAliasOf, type Pin } from './pins.ts';
 
 /** The protocol level of second opinions, heartbeat relay and rebalancing. */
 export const COORDINATION_LEVEL = 4;
@@ -127,10 +127,10 @@ export function witnesses(
 }
 
 /** The agents that suit a service better than its current one, best first. Empty if it should stay. */
-export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
+export function betterHosts(record: FloatingRecord, pin: Pin, hosts: readonly Host[]): Host[] {
   const current = hosts.find(({ key }) => key === nameKey(record.node));
   if (current === undefined) return [];
-  const order = destinations(record, isPinned, hosts);
+  const order = destinations(record, pin, hosts);
   const isMisplaced = capable(record, [current]).length === 0 || isAwayFromHome(record, hosts);
   if (isMisplaced || !fitFor(record)(current)) return order;
   return order.slice(0, order.indexOf(current));
@@ -138,30 +138,28 @@ export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: re
 
 /**
  * The agents on which a service would be the same and as healthy, best first. Only a drain may change the service,
- * or a move to the machine that it checks.
- *
- * @param isPinned an alias check or a session depends on its node
+ * or a move to the machine that it checks. Only a drain may end a session.
  */
-export function destinations(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
+export function destinations(record: FloatingRecord, pin: Pin, hosts: readonly Host[]): Host[] {
   const current = hosts.find(({ key }) => key === nameKey(record.node));
-  if (current === undefined) return [];
+  if (current === undefined || (pin === 'session' && !current.isDraining)) return [];
   const homes = homesOf(record, hosts);
-  if (homes.length === 0) return equivalents(record, isPinned, current, capable(record, hosts), hosts);
-  if (homes.includes(current)) return equivalents(record, isPinned, current, homes, hosts);
+  if (homes.length === 0) return equivalents(record, pin, current, capable(record, hosts), hosts);
+  if (homes.includes(current)) return equivalents(record, pin, current, homes, hosts);
   if (fitFor(record)(current)) return ranked(record, homes);
   // Its home may refuse it, for example because it has another service with that ID.
   const others = capable(record, hosts).filter((host) => !homes.includes(host));
-  return [...ranked(record, homes), ...equivalents(record, isPinned, current, others, hosts)];
+  return [...ranked(record, homes), ...equivalents(record, pin, current, others, hosts)];
 }
 
 function equivalents(
   record: FloatingRecord,
-  isPinned: boolean,
+  pin: Pin,
   current: Host,
   candidates: readonly Host[],
   hosts: readonly Host[],
 ): Host[] {
-  if (isPinned && !current.isDraining) return [];
+  if (pin !== 'none' && !current.isDraining) return [];
   const isFit = fitFor(record);
   const definitions = record.parts.flatMap(({ checks }) =>
     checks.flatMap(({ definition }) => definition ?? []),

@@ -6,24 +6,27 @@ import { sessionsOfCheck } from '../../../state/sessions/sessions.ts';
 import type { Tables } from '../../../state/tables.ts';
 
 /** An alias check finds its target by node, and a session that names a node ends when its check leaves that node. */
-export function createPins(tables: Tables): (record: FloatingRecord) => boolean {
+export type Pin = 'none' | 'alias' | 'session';
+
+export function createPins(tables: Tables): (record: FloatingRecord) => Pin {
   let targets: ReadonlySet<string> | undefined;
   return (record) => {
+    if (hasSession(tables, record)) return 'session';
     targets ??= new Set(
       tables.floating
         .values()
         .flatMap(aliasesOf)
         .map(({ id }) => nameKey(id)),
     );
-    return (
-      localAliasOf(record) !== undefined ||
-      record.parts.some(
-        ({ checks, service }) =>
-          targets?.has(nameKey(service.ID)) ||
-          checks.some(({ check }) => sessionsOfCheck(tables, nameKey(record.node), check.CheckID).length > 0),
-      )
-    );
+    const isTarget = record.parts.some(({ service }) => targets?.has(nameKey(service.ID)));
+    return isTarget || localAliasOf(record) !== undefined ? 'alias' : 'none';
   };
+}
+
+export function hasSession(tables: Tables, { node, parts }: FloatingRecord): boolean {
+  return parts.some(({ checks }) =>
+    checks.some(({ check }) => sessionsOfCheck(tables, nameKey(node), check.CheckID).length > 0),
+  );
 }
 
 /** The ID of another service that this one expects on its own node. */
