@@ -1,11 +1,19 @@
 import { expect, test } from 'vitest';
-import { catalogRegister, floatingRegister, sessionCreate, sessionDestroy } from '../../../rpc/endpoints.ts';
+import {
+  catalogRegister,
+  floatingRegister,
+  healthNodeChecks,
+  sessionCreate,
+  sessionDestroy,
+} from '../../../rpc/endpoints.ts';
 import { HTTP_ADDRESS_TAG } from '../../../rpc/server-members.ts';
+import { raiseClusterLevel } from '../../../state/cluster-level.ts';
 import { clientTags, FakeLan, fakeMember } from '../../testing/fake-gossip.ts';
 import { Harness } from '../../testing/harness.ts';
 import { fakeLeaderContext } from '../../testing/leader-context.ts';
 import { floatingCheck, floatingPart, registration, service, sessionArgs } from '../../testing/samples.ts';
 import { Balancer } from './balancer.ts';
+import { Failover } from './failover.ts';
 import { Homecomings } from './homecomings.ts';
 import { HostView } from './host-view.ts';
 import { LinkFindings } from './link-findings.ts';
@@ -68,4 +76,23 @@ test('a drain moves it to its machine despite the session', () => {
   harness.write(sessionCreate, sessionArgs('away', { NodeChecks: ['unit'] }));
   hosts.markDraining('away', 60_000);
   expect(tried()).toEqual(['home']);
+});
+
+test('a service moves to its machine only from protocol level 9', () => {
+  const { members, tables, tried } = clusterWith('away', 8);
+  // Balance alone never moves a service from a client agent to a server.
+  members[0].tags.role = 'consul';
+  expect(tried()).toEqual([]);
+  raiseClusterLevel(tables, 9);
+  expect(tried()).toEqual(['home']);
+});
+
+test.each([
+  [8, 'passing'],
+  [9, 'critical'],
+])("at protocol level %i, the check is %s after its machine's agent fails", async (level, Status) => {
+  const { context, harness, members } = clusterWith('home', level);
+  members[0].status = 'failed';
+  expect(await new Failover(context, () => undefined).clear('home')).toBe('clear');
+  expect(harness.value(healthNodeChecks, { node: 'away', filter: '' })).toMatchObject([{ Status }]);
 });

@@ -16,6 +16,7 @@ import {
   SCRIPTS_TAG,
 } from '../../../rpc/server-members.ts';
 import { passes } from '../../../state/catalog/checks.ts';
+import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
@@ -24,6 +25,9 @@ import { localAliasOf, type Pin } from './pins.ts';
 
 /** The protocol level of second opinions, heartbeat relay and rebalancing. */
 export const COORDINATION_LEVEL = 4;
+
+/** The protocol level from which every possible leader keeps a check of a container or unit on its machine. */
+export const MACHINE_CHECKS_LEVEL = 9;
 
 /** Hashing costs time per agent, so a large pool offers only this many witnesses per attempt. */
 const MAX_WITNESS_POOL = 64;
@@ -46,6 +50,8 @@ export interface Host {
   readonly knowsStatusCodes: boolean;
   /** It runs a service with extended Meta keys, but refuses its next registration. */
   readonly refusesMetaKeys?: boolean;
+  /** It is no service's home, because the cluster is below `MACHINE_CHECKS_LEVEL`. */
+  readonly isNeverHome?: boolean;
 }
 
 /** A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways. */
@@ -58,6 +64,7 @@ export function hostsOf(
   settings: HostRestriction & { readonly datacenter: string },
   tables: Tables,
 ): Host[] {
+  const isNeverHome = clusterLevel(tables) < MACHINE_CHECKS_LEVEL;
   return members
     .filter((member) => isHost(member, settings.datacenter))
     .map((member) => ({
@@ -72,6 +79,7 @@ export function hostsOf(
       runsScripts: SCRIPTS_TAG in member.tags,
       knowsStatusCodes: memberLevel(member) >= STATUS_CODES_LEVEL,
       refusesMetaKeys: memberLevel(member) < META_KEYS_LEVEL,
+      isNeverHome,
     }));
 }
 
@@ -94,8 +102,8 @@ export function homesOf(record: FloatingRecord, hosts: readonly Host[]): Host[] 
   if (machine === undefined) return [];
   const [own, needsScripts] = [nameKey(record.node), hasScript(record)];
   return capable(record, hosts).filter(
-    ({ address, isDraining, key, runsScripts }) =>
-      address === machine && (runsScripts || !needsScripts) && (!isDraining || key === own),
+    ({ address, isDraining, isNeverHome, key, runsScripts }) =>
+      !isNeverHome && address === machine && (runsScripts || !needsScripts) && (!isDraining || key === own),
   );
 }
 
