@@ -7,11 +7,13 @@ import type { InstanceDefinition } from '../model/instance-definition.ts';
 import { levelOfRelease } from '../wire/protocol-level.ts';
 import type { Send } from './registry.ts';
 
-/**
- * @param agent the node of an agent-local service
- * @returns why a new key would be refused; undefined also if the evidence is missing
- */
-export type KeyPolicy = (agent: string | undefined) => string | undefined;
+/** `agent` is the node of an agent-local service. */
+export interface KeyPolicy {
+  /** Why a new key would be refused. Undefined also if the evidence is missing. */
+  refusal(agent: string | undefined): string | undefined;
+  /** Whether the list shows the agent whose setting decides. */
+  isKnown(agent: string | undefined): boolean;
+}
 
 interface PoolAgent {
   readonly node: string;
@@ -28,8 +30,10 @@ export async function readKeyPolicy(send: Send): Promise<KeyPolicy> {
     .then((text): PoolAgent[] => JSON.parse(text).filter(({ status }: PoolAgent) => status !== 'left'))
     .catch(() => []);
   const outdated = pool.filter(({ version = '' }) => levelOfRelease(version) < META_KEYS_LEVEL);
-  return (agent) => {
-    const judge = pool.find(({ isLeader, node }) => (agent === undefined ? isLeader : node === agent));
+  const judgeOf = (agent: string | undefined) =>
+    pool.find(({ isLeader, node }) => (agent === undefined ? isLeader : node === agent));
+  const refusal = (agent: string | undefined) => {
+    const judge = judgeOf(agent);
     if (judge !== undefined && !judge.allowsMetaKeys && !outdated.includes(judge))
       return `Key contains invalid characters. ${META_KEYS_HINT}`;
     const receivers = outdated.filter(({ node, role }) => role === 'server' || node === agent);
@@ -37,6 +41,7 @@ export async function readKeyPolicy(send: Send): Promise<KeyPolicy> {
       ? undefined
       : `Key contains invalid characters: ${outdatedAgentsText(receivers.map(({ node }) => node).sort())}`;
   };
+  return { refusal, isKnown: (agent) => judgeOf(agent) !== undefined };
 }
 
 /** The extended keys that the instance and its sidecar do not have yet. */
@@ -55,6 +60,22 @@ export function refusedKey(
   if (policy === undefined) return undefined;
   const [key] = newKeys(definition, present);
   if (key === undefined) return undefined;
-  const reason = policy(present?.Source === 'floating' ? undefined : present?.Node);
+  const reason = policy.refusal(agentOf(present));
   return reason === undefined ? undefined : { key, reason };
+}
+
+/** For a plan that adds a key to this instance. */
+export function keyWarnings(
+  policy: KeyPolicy | undefined,
+  present: InstanceDefinition | undefined,
+): string[] {
+  return policy === undefined || policy.isKnown(agentOf(present))
+    ? []
+    : [
+        'cannot tell whether extended_meta_keys is set; without it, a new Meta key with ".", "/" or ":" is refused',
+      ];
+}
+
+function agentOf(present: InstanceDefinition | undefined): string | undefined {
+  return present?.Source === 'floating' ? undefined : present?.Node;
 }

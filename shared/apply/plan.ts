@@ -16,7 +16,7 @@ import { unmanagedReason } from '../instances/unmanaged.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
-import { type KeyPolicy, newKeys, refusedKey } from './key-policy.ts';
+import { type KeyPolicy, keyWarnings, newKeys, refusedKey } from './key-policy.ts';
 import {
   deregister,
   idKey,
@@ -125,6 +125,7 @@ export function planServices(
     else if (outcome !== undefined) {
       steps.push(outcome);
       for (const { Text } of mistakesOf(wanted)) warn(Text);
+      if (outcome.addsKey) for (const text of keyWarnings(options.keyPolicy, present)) warn(text);
       // Tables have their own warning about addresses.
       if (present === undefined || present.Source === 'floating')
         for (const text of floatingWarnings(wanted, 'row' in input || options.allowsAgentAddress)) warn(text);

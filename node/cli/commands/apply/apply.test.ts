@@ -203,3 +203,25 @@ test('an ID that two agents share is refused with a remedy', async () => {
     err: expect.stringMatching(/Several nodes .*own ID.*services deregister -node/),
   });
 });
+
+const POOL = 'GET /v1/internal/proconsul/pool';
+const LEADER = { node: 's1', role: 'server', status: 'alive', version: '0.10.0', isLeader: true };
+const planDottedKey = (routes) =>
+  run(['apply', file('dotted.yaml', 'service: {name: db, meta: {a.b: c}}'), '-owner=a', '-check'], routes);
+
+test.each([
+  ['is denied', { status: 403, body: 'Permission denied' }, true],
+  ['is empty', { body: [] }, true],
+  ['hides the leader', { body: [{ ...LEADER, isLeader: false }] }, true],
+  ['shows the setting', { body: [{ ...LEADER, allowsMetaKeys: true }] }, false],
+])('a plan with a new dotted Meta key, if the list of agents %s', async (_, listing, isWarned) => {
+  const { code, err } = await planDottedKey({ [POOL]: listing });
+  expect([code, /"db": .*extended_meta_keys/.test(err)]).toEqual([2, isWarned]);
+});
+
+test('a plan with a dotted Meta key fails in front of Consul', async () => {
+  const absent = { status: 404, body: '' };
+  expect(
+    await planDottedKey({ [POOL]: absent, [CATALOG]: absent, 'GET /v1/agent/definitions': absent }),
+  ).toMatchObject({ code: 1, err: expect.stringContaining('Managing instances') });
+});
