@@ -1,12 +1,13 @@
 /** `import -finish`: copies the last changes, verifies the result and ends the migration. */
 
 import { type Clock, pause } from '../../shared/env.ts';
-import type { Migration } from '../../shared/model/migration.ts';
+import { FINISHED, type Migration } from '../../shared/model/migration.ts';
 import type { ApiClient } from '../cli-runtime/api-client.ts';
-import { readMigration, updateMigration } from './ledger.ts';
+import { Ledger, readMigration, updateMigration } from './ledger.ts';
 import {
   describeLeft,
   instancesOf,
+  isMarked,
   type LeftInstance,
   markLeftBehind,
   placeholdersIn,
@@ -134,7 +135,7 @@ async function copyObjects(objects: ObjectMirror, force: boolean): Promise<strin
 
 export async function finishWithoutSource(client: ApiClient, clock: Clock): Promise<string> {
   const { Homes, Importer } = await readMigration(client);
-  if (Importer === '' && Homes.length === 0) throw new Error('No migration is in progress');
+  if (Importer === '' && Homes.length === 0) return resumeMarking(client);
   await removeStandIns(client);
   const { nodes } = await readCatalog(client, 'proconsul');
   await updateMigration(client, FINISH);
@@ -142,6 +143,20 @@ export async function finishWithoutSource(client: ApiClient, clock: Clock): Prom
   // An importer that was still running would have reset the marks. It may have writes in flight.
   if (left.length > 0) await pause(clock, REPORT_INTERVAL_MS);
   await markLeftBehind(client, left);
+  return uncomparedText(left);
+}
+
+/** Completes a run that was interrupted after it had ended the migration. */
+async function resumeMarking(client: ApiClient): Promise<string> {
+  const isFinished = (await Ledger.open(client)).get(FINISHED) !== undefined;
+  const left = isFinished ? placeholdersIn((await readCatalog(client, 'proconsul')).nodes) : [];
+  const unmarked = left.filter((node) => !isMarked(node));
+  if (unmarked.length === 0) throw new Error('No migration is in progress');
+  await markLeftBehind(client, unmarked);
+  return uncomparedText(left);
+}
+
+function uncomparedText(left: readonly Fields[]): string {
   return `${unmovedText(left)}${leftBehindText(left)}The migration is finished. This cluster is the home of all keys. It was not compared with Consul.\n`;
 }
 

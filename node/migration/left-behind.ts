@@ -29,6 +29,10 @@ export async function markLeftBehind(client: ApiClient, placeholders: readonly F
   }
 }
 
+export function isMarked({ Checks }: Fields): boolean {
+  return list(Checks).some(({ Notes }) => Notes === LEFT_BEHIND);
+}
+
 export async function readLeftBehind(client: ApiClient): Promise<LeftInstance[]> {
   const filter = `CheckID == "${PLACEHOLDER_CHECK}" or CheckID == "serfHealth"`;
   const checks = list(await client.get<Fields[] | null>('/v1/health/state/any', { filter }));
