@@ -138,7 +138,13 @@ export function configForConsul(paths: Paths, running: Tree, origin: Origin | un
     origin: origin ?? { replaced: [] },
     losses: new Map([
       ...differences({ ...consul, given: consul.tree }, running, exempt),
-      ...onlyInFiles.map(({ key }) => [key, "differs in Consul's configuration: set it there"] as const),
+      ...onlyInFiles.map(
+        ({ key }) =>
+          [
+            key,
+            "differs in Consul's configuration: set it there, or remove it here if Consul has no such setting",
+          ] as const,
+      ),
     ]),
   };
 }

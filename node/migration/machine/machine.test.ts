@@ -99,6 +99,8 @@ describe('the configuration', () => {
     expect(lost()).toEqual(new Map());
     write('proconsul.d/later.json', { acl: { tokens: { dns: 'secret' } } });
     expect([...lost().keys()]).toEqual(['acl.tokens.dns']);
+    write('proconsul.d/later.json', { extended_meta_keys: true });
+    expect(lost().get('extended_meta_keys')).toContain('remove it here if Consul has no such setting');
   });
 });
 
