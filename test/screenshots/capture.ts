@@ -29,7 +29,7 @@ const SHOTS: readonly Shot[] = [
       for (const id of ['api-8', 'api-9']) await page.click(`[aria-label="Select ${id}"]`);
     },
   },
-  { name: 'instance', address: 'instances/edit/node-exporter-1', shows: 'Full definition' },
+  { name: 'instance', address: 'instances/edit/node-exporter-1', shows: ['Full definition', 'started by'] },
   {
     name: 'import',
     address: 'instances/import',
