@@ -15,7 +15,7 @@ import { limitThreadMemory } from '../../../shared/node/request-admission.ts';
 import { stallPolicy } from '../../../shared/node/stalls.ts';
 import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
-import { MAX_BODY_BYTES, WINDOW_BYTES } from '../../../shared/wire/frames.ts';
+import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
 import { headText, parseHeaders } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
 import { CacheValidityView } from '../../cache/cache-validity.ts';
@@ -25,7 +25,7 @@ import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';
 import { allowPauses, beginResponse, VALIDITY_HEADER, writeAll, writeResponse } from '../respond.ts';
 import { type FromHttpWorker, type HttpWorkerData, NEVER_MS, type ToHttpWorker } from './messages.ts';
-import { PortStream } from './port-stream.ts';
+import { PortStream, THREAD_WINDOW_BYTES } from './port-stream.ts';
 import { type CachedResponse, ResponseCache } from './response-cache.ts';
 import { sharedBodies } from './shared-bodies.ts';
 import { sharedCounts } from './shared-counts.ts';
@@ -159,8 +159,8 @@ function forwardToMain(
 /** The main thread counts a streamed body only until it has passed on the last byte. */
 function countLastWindow(response: Outgoing): void {
   if (response.destroyed) return;
-  responseMemory.add(WINDOW_BYTES);
-  response.once('close', () => responseMemory.add(-WINDOW_BYTES));
+  responseMemory.add(THREAD_WINDOW_BYTES);
+  response.once('close', () => responseMemory.add(-THREAD_WINDOW_BYTES));
 }
 
 function writeOut(response: Outgoing, method: string, status: number, headers: string[], body: Body): void {

@@ -6,6 +6,11 @@ import type { PeerAddress } from '../message.ts';
 
 /** Flow control window: the limit on unacknowledged bytes. */
 const WINDOW_BYTES = 1024 * 1024;
+/**
+ * The memory of one streamed response at an HTTP thread. Its own window is smaller, but that is a view of a message,
+ * and keeps all of it.
+ */
+export const THREAD_WINDOW_BYTES = WINDOW_BYTES;
 /** The reader acknowledges after consuming this many bytes. */
 const ACK_BYTES = WINDOW_BYTES / 4;
 
