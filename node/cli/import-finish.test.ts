@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { LEFT_BEHIND, PLACEHOLDER_CHECK } from '../../shared/model/instance-state.ts';
 import { FINISHED, MIGRATION_PATH, NO_MIGRATION } from '../../shared/model/migration.ts';
-import { startFakeAgent } from '../cli/testing/fake-agent.ts';
-import { runCli } from '../cli/testing/run-cli.ts';
+import { startFakeAgent } from './testing/fake-agent.ts';
+import { runCli } from './testing/run-cli.ts';
 
 const FINISHED_LEDGER = [{ Name: FINISHED, Value: 'true' }];
 const placeholder = (Node: string, Notes: string) => ({
