@@ -25,6 +25,8 @@ interface Session {
   readonly ttlSeconds: number;
   /** The latest time at which the session is known to have been valid. */
   provenAt: number;
+  /** The start of its creation or last renewal. Acquiring or releasing a lock does not restart the TTL. */
+  renewedAt: number;
 }
 
 /** Runs until the workload stops, then ends the session. */
@@ -112,7 +114,7 @@ function claim(
   from: number,
   releaseStart: number,
 ): void {
-  const byTtl = session.endsByTtlOnly ? session.provenAt + session.ttlSeconds * 1000 : 0;
+  const byTtl = session.endsByTtlOnly ? session.renewedAt + session.ttlSeconds * 1000 : 0;
   const to = Math.min(releaseStart, Math.max(session.provenAt, byTtl));
   recorder.holds.push({ session: session.id, key, from, to });
 }
@@ -139,7 +141,8 @@ async function createSession({
     timeoutMs,
   });
   if (outcome.kind === 'answered' && outcome.status === 200) {
-    return { id: (JSON.parse(outcome.text) as { ID: string }).ID, endsByTtlOnly, ttlSeconds, provenAt };
+    const { ID: id } = JSON.parse(outcome.text) as { ID: string };
+    return { id, endsByTtlOnly, ttlSeconds, provenAt, renewedAt: provenAt };
   }
   recorder.note({
     reason: outcome.kind === 'answered' ? `${outcome.status} ${outcome.text}` : outcome.reason,
@@ -158,6 +161,7 @@ async function renew({ target, timeoutMs, recorder }: Workload, session: Session
   }
   if (outcome.status !== 200) return false;
   session.provenAt = start;
+  session.renewedAt = start;
   return true;
 }
 
