@@ -200,7 +200,7 @@ describe.runIf(canRun)('Docker', () => {
   });
 
   test("the image passes the Release workflow's check", async () => {
-    expect(await shell('packaging/check-image proconsul:local')).toContain(manifest.version);
+    expect(await shell('packaging/check-image proconsul:local >&3')).toContain(manifest.version);
   });
 
   test('explains a bind mount that belongs to root', async () => {
