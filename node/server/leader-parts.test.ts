@@ -73,6 +73,22 @@ describe('SessionTimers', () => {
     expect([destroyed, timers.size, ended]).toEqual([['session-destroy s'], 0, 1]);
   });
 
+  test('a renewal fails while the expiry is being committed, because that would end the session anyway', async () => {
+    const committed = Promise.withResolvers();
+    const state = { read: (_, args) => [args] };
+    timers = new SessionTimers(
+      fakeLeaderContext({ env, state, propose: () => committed.promise }),
+      () => undefined,
+    );
+    const session = { ID: 's', TTL: '10s' };
+    expect(timers.restart(session)).toBe(true);
+    await env.clock.advanceAsync(20_000);
+    expect(timers.restart(session)).toBe(false);
+    committed.reject(new Error('no quorum'));
+    await env.clock.advanceAsync(1);
+    expect(timers.restart(session)).toBe(true);
+  });
+
   test('retries with exponential backoff from ten seconds', async () => {
     living.add('s');
     failures = 2;

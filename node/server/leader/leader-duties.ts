@@ -192,12 +192,10 @@ export class LeaderDuties {
   /**
    * Resets a session's TTL.
    *
-   * @returns a list with the session, or `[]` if it does not exist
+   * @returns a list with the session, or `[]` if it does not exist or has just expired
    */
   renewSession(id: string): Session[] {
-    const found = this.#options.state.read(sessionGet, { id });
-    for (const session of found) this.#sessions.restart(session);
-    return found;
+    return this.#options.state.read(sessionGet, { id }).filter((session) => this.#sessions.restart(session));
   }
 
   /**

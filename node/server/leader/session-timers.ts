@@ -20,6 +20,8 @@ export class SessionTimers {
   readonly #parts: LeaderContext;
   readonly #onExpired: () => void;
   readonly #timers = new Map<string, Timer>();
+  /** The sessions whose expiry has been proposed, and cannot be withdrawn. */
+  readonly #expiring = new Set<string>();
   #isStopped = false;
 
   /** @param onExpired called after a session expires, which may have deleted its keys */
@@ -32,11 +34,15 @@ export class SessionTimers {
     return this.#timers.size;
   }
 
-  /** Starts or resets a session's timer. A session without a TTL never expires. */
-  restart(session: Pick<Session, 'ID' | 'TTL'>): void {
+  /**
+   * Starts or resets a session's timer. A session without a TTL never expires.
+   *
+   * @returns false if it is too late
+   */
+  restart(session: Pick<Session, 'ID' | 'TTL'>): boolean {
     const lifeMs = lifetimeMs(session.TTL, this.#parts.sessionTtlMinMs);
-    if (lifeMs === undefined || this.#isStopped) return;
-    this.#set(session.ID, lifeMs, 0);
+    if (lifeMs !== undefined && !this.#isStopped) this.#set(session.ID, lifeMs, 0);
+    return !this.#expiring.has(session.ID);
   }
 
   forget(id: string): void {
@@ -69,6 +75,7 @@ export class SessionTimers {
       // The session may already have been invalidated.
       if (state.read(sessionGet, { id }).length === 0) return;
       const ended = startTiming(this.#parts, INVALIDATE_TIME);
+      this.#expiring.add(id);
       await propose(sessionEnded({ id, nowMs: env.clock.nowMs() }));
       ended();
       this.#onExpired();
@@ -78,6 +85,8 @@ export class SessionTimers {
       logRetried(log, 'Invalidation failed', error);
       if (attempt + 1 < MAX_ATTEMPTS) this.#set(id, backoffMs(BACKOFF, attempt), attempt + 1);
       else log.error('maximum revoke attempts reached for session', { error: id });
+    } finally {
+      this.#expiring.delete(id);
     }
   }
 }
