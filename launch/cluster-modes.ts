@@ -1,4 +1,4 @@
-/** What each kind of local cluster adds to the settings of its agents and gateways. */
+/** The agent and gateway settings of each kind of local cluster. */
 
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';

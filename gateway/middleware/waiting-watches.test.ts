@@ -1,4 +1,4 @@
-/** What a standalone gateway keeps of a blocking query while it waits. */
+/** The memory that a waiting blocking query retains at a standalone gateway. */
 
 import { once } from 'node:events';
 import { connect } from 'node:http2';

@@ -67,7 +67,7 @@ export class RequestError extends Error {
   }
 }
 
-/** What a failed request means. Callers decide from this what to do, each by its own policy. */
+/** The classification of a failed request. Each caller applies its own policy to it. */
 export type Failure =
   | 'no-response'
   | 'connection-limit' // 429 at an agent's per-address limit. Agents up to 0.8.0 reset the connection instead.

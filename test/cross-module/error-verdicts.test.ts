@@ -1,4 +1,4 @@
-/** What each caller of the HTTP API does about each failure. The tables show where their policies differ. */
+/** The error handling of each caller of the HTTP API. The tables show where their policies differ. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
