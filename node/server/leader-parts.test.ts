@@ -73,7 +73,7 @@ describe('SessionTimers', () => {
     expect([destroyed, timers.size, ended]).toEqual([['session-destroy s'], 0, 1]);
   });
 
-  test('a renewal fails while the expiry is being committed, because that would end the session anyway', async () => {
+  test('a renewal during an expiry that fails is left to the next leader, and a later one succeeds', async () => {
     const committed = Promise.withResolvers();
     const state = { read: (_, args) => [args] };
     timers = new SessionTimers(
@@ -81,12 +81,12 @@ describe('SessionTimers', () => {
       () => undefined,
     );
     const session = { ID: 's', TTL: '10s' };
-    expect(timers.restart(session)).toBe(true);
+    expect(await timers.renew(session)).toBe(true);
     await env.clock.advanceAsync(20_000);
-    expect(timers.restart(session)).toBe(false);
+    const renewal = timers.renew(session);
     committed.reject(new Error('no quorum'));
-    await env.clock.advanceAsync(1);
-    expect(timers.restart(session)).toBe(true);
+    await expect(renewal).rejects.toMatchObject({ code: 'not-leader' });
+    expect(await timers.renew(session)).toBe(true);
   });
 
   test('retries with exponential backoff from ten seconds', async () => {

@@ -180,7 +180,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
     ),
     operation(gatewayStatus, true, (status) => reports().receive('gateway', fromStatus(status))),
     operation(gatewayWarningsReport, true, (warning) => reports().receive('gateway', fromWarning(warning))),
-    operation(sessionRenew, true, async ({ id }) => duties()?.renewSession(id) ?? []),
+    operation(sessionRenew, true, async ({ id }) => leading(duties).renewSession(id)),
     operation(operatorRaftRemovePeer, true, ({ id, address }) => removePeer(raft, id, address)),
     operation(operatorTransferLeader, true, ({ id }) => transferLeader(raft, id)),
     operation(internalEventFire, false, async ({ name, payload }) => fireEvent(lan, name, payload)),

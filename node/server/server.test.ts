@@ -1,4 +1,4 @@
-import { afterAll, afterEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import { sleep } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { RaftDriver } from '../raft/driver/raft-driver.ts';
@@ -26,8 +26,10 @@ import {
 import { requestOf } from '../rpc/messages.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 import { wholeText } from '../rpc/testing/read-body.ts';
+import { notLeader } from './leadership.ts';
+import { localOperations } from './local-endpoints.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
-import { healthArgs } from './testing/samples.ts';
+import { healthArgs, sessionArgs } from './testing/samples.ts';
 import { TestCluster, type TestServer } from './testing/test-cluster.ts';
 
 const HERE = { datacenter: '', token: '' };
@@ -175,6 +177,36 @@ describe('one server', () => {
     expect(
       await server.write(sessionRenew, { id: session.replace(/^./, '0').replace(/.$/, '1') }, HERE),
     ).toEqual([]);
+  });
+
+  test.each([
+    ['finds no session if the expiry commits', true, 0],
+    ['succeeds if the expiry fails', false, 1],
+  ])('a renewal during the expiry of its session %s', async (_, commits, found) => {
+    const { server } = await cluster.addServer('n1', { bootstrap: true, sessionTtlMinMs: 20 });
+    await server.write(catalogRegister, registration('web-1'), HERE);
+    const [proposed, decided] = [Promise.withResolvers(), Promise.withResolvers()];
+    const propose = server.raft.propose.bind(server.raft);
+    vi.spyOn(server.raft, 'propose').mockImplementation(async (data) => {
+      if (!Buffer.from(data).includes('session-destroy')) return propose(data);
+      proposed.resolve();
+      await decided.promise;
+      if (!commits) throw notLeader();
+      return propose(data);
+    });
+    const id = await server.write(sessionCreate, sessionArgs('web-1', { TTL: '50ms', NodeChecks: [] }), HERE);
+    await proposed.promise;
+    const renewal = server.write(sessionRenew, { id }, HERE);
+    await new Promise(setImmediate);
+    decided.resolve();
+    expect(await renewal).toHaveLength(found);
+  });
+
+  test('a server that has lost leadership while it resolved the token does not report a session as missing', async () => {
+    const { run } = localOperations({ duties: () => undefined }).find(
+      ({ name }) => name === sessionRenew.name,
+    );
+    await expect(run({ id: 's' })).rejects.toMatchObject({ code: 'not-leader' });
   });
 
   test('an unrenewed session expires after twice its TTL', async () => {

@@ -176,7 +176,9 @@ export class LeaderDuties {
 
   /** Called for every write applied while this server is leader. */
   applied(name: string, args: unknown, result: unknown): void {
-    if (name === sessionCreate.name && typeof result === 'string') this.renewSession(result);
+    if (name === sessionCreate.name && typeof result === 'string')
+      for (const session of this.#options.state.read(sessionGet, { id: result }))
+        this.#sessions.restart(session);
     if (name === sessionDestroy.name) this.#sessions.forget(textIn(args, 'id'));
     // The endpoint's name fixes the types of its arguments and result.
     if (name === aclTokenSet.name && (args as { token: AclTokenRequest }).token.ExpirationTTL > 0)
@@ -193,9 +195,11 @@ export class LeaderDuties {
    * Resets a session's TTL.
    *
    * @returns a list with the session, or `[]` if it does not exist or has just expired
+   * @throws ConsulError `not-leader`
    */
-  renewSession(id: string): Session[] {
-    return this.#options.state.read(sessionGet, { id }).filter((session) => this.#sessions.restart(session));
+  async renewSession(id: string): Promise<Session[]> {
+    const [session] = this.#options.state.read(sessionGet, { id });
+    return session !== undefined && (await this.#sessions.renew(session)) ? [session] : [];
   }
 
   /**

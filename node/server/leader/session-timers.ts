@@ -7,6 +7,7 @@ import { DurationSyntaxError, NS_PER_MS, parseDurationNs } from '../../../shared
 import type { Session } from '../../../shared/model/session.ts';
 import { sessionGet } from '../../rpc/endpoints.ts';
 import { sessionEnded } from '../endpoints/session.ts';
+import { notLeader } from '../leadership.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { INVALIDATE_TIME, startTiming } from './leader-metrics.ts';
 
@@ -20,8 +21,8 @@ export class SessionTimers {
   readonly #parts: LeaderContext;
   readonly #onExpired: () => void;
   readonly #timers = new Map<string, Timer>();
-  /** The sessions whose expiry has been proposed, and cannot be withdrawn. */
-  readonly #expiring = new Set<string>();
+  /** The expiries that have been proposed, and cannot be withdrawn, by session ID. */
+  readonly #expiries = new Map<string, Promise<unknown>>();
   #isStopped = false;
 
   /** @param onExpired called after a session expires, which may have deleted its keys */
@@ -34,15 +35,24 @@ export class SessionTimers {
     return this.#timers.size;
   }
 
-  /**
-   * Starts or resets a session's timer. A session without a TTL never expires.
-   *
-   * @returns false if it is too late
-   */
-  restart(session: Pick<Session, 'ID' | 'TTL'>): boolean {
+  /** Starts or resets a session's timer. A session without a TTL never expires. */
+  restart(session: Pick<Session, 'ID' | 'TTL'>): void {
     const lifeMs = lifetimeMs(session.TTL, this.#parts.sessionTtlMinMs);
-    if (lifeMs !== undefined && !this.#isStopped) this.#set(session.ID, lifeMs, 0);
-    return !this.#expiring.has(session.ID);
+    if (lifeMs === undefined || this.#isStopped) return;
+    this.#set(session.ID, lifeMs, 0);
+  }
+
+  /**
+   * Resets a session's timer, or waits for the outcome of its expiry if that has been proposed.
+   *
+   * @returns false if the session has expired
+   * @throws ConsulError `not-leader` if the expiry failed. It may still commit, so the next leader must decide.
+   */
+  async renew(session: Pick<Session, 'ID' | 'TTL'>): Promise<boolean> {
+    const expiry = this.#expiries.get(session.ID);
+    if (expiry === undefined) this.restart(session);
+    else await expiry.catch(() => Promise.reject(notLeader()));
+    return expiry === undefined;
   }
 
   forget(id: string): void {
@@ -75,8 +85,9 @@ export class SessionTimers {
       // The session may already have been invalidated.
       if (state.read(sessionGet, { id }).length === 0) return;
       const ended = startTiming(this.#parts, INVALIDATE_TIME);
-      this.#expiring.add(id);
-      await propose(sessionEnded({ id, nowMs: env.clock.nowMs() }));
+      const expiry = propose(sessionEnded({ id, nowMs: env.clock.nowMs() }));
+      this.#expiries.set(id, expiry);
+      await expiry;
       ended();
       this.#onExpired();
       log.debug('Session TTL expired', { session: id });
@@ -86,7 +97,7 @@ export class SessionTimers {
       if (attempt + 1 < MAX_ATTEMPTS) this.#set(id, backoffMs(BACKOFF, attempt), attempt + 1);
       else log.error('maximum revoke attempts reached for session', { error: id });
     } finally {
-      this.#expiring.delete(id);
+      this.#expiries.delete(id);
     }
   }
 }
