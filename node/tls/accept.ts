@@ -64,7 +64,7 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
         serverFor(options).emit('connection', socket);
         return true;
       };
-      if (queue === undefined) connections.addTls(socket.remoteAddress ?? '', start);
+      if (queue === undefined) connections.addTls(socket.remoteAddress ?? '', start, first);
       else waitInQueue(socket, queue, start);
     });
   };

@@ -7,6 +7,7 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import { BurstPacer, TURN_BATCH } from '../async/burst-pacer.ts';
 import type { Clock } from '../env.ts';
 import { requestBytes, requestMemory } from '../http/request-memory.ts';
+import { afterAccepting } from './connection-queue.ts';
 
 /** Reads per turn beyond a full batch, for the callers of a proxy that have none queued. The scheduler sees only started ones. */
 const RESERVED_READS = TURN_BATCH / 4;
@@ -36,7 +37,9 @@ export function queuedStreams(): number {
  * must run even if its client disconnects, and that destroys an unread body.
  */
 export function onPacedStream(session: ServerHttp2Session, clock: Clock, listener: StreamListener): void {
-  const reads = new BurstPacer(TURN_BATCH);
+  const reads: BurstPacer = new BurstPacer(TURN_BATCH, (nextBatch) =>
+    setImmediate(() => (reads.waiting > 0 ? afterAccepting(nextBatch) : nextBatch())),
+  );
   const reserve = new BurstPacer(RESERVED_READS);
   const queuedByCaller = new Map<string, number>();
   const count = (caller: string, change: number, bytes: number): void => {

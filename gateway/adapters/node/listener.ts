@@ -177,12 +177,13 @@ function paceHandshakes(
         if (unpark()) refusePlainHttp(socket, clock, HANDSHAKE_MS);
         return;
       }
-      connections.addTls(socket.remoteAddress ?? '', () => {
+      const start = (): boolean => {
         if (!unpark()) return false;
         forget();
         if (admitTls(socket)) startHandshake(socket);
         return true;
-      });
+      };
+      connections.addTls(socket.remoteAddress ?? '', start, first);
     });
   });
   return parked;
