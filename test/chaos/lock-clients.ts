@@ -107,7 +107,8 @@ async function hold(
   return false;
 }
 
-function claim(
+/** Records the time in which the client was entitled to rely on its lock. */
+export function claim(
   { recorder }: Workload,
   session: Session,
   key: string,
