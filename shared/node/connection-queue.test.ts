@@ -119,10 +119,10 @@ function stormModel() {
   const read = (reads) => {
     for (let i = 0; i < reads; i++) session.emit('stream', new EventEmitter(), { ':method': 'GET' }, 0, []);
   };
-  const accept = async (connections) => {
+  const accept = async (connections, sendsHello = true) => {
     for (let i = 0; i < connections; i++, cpuMs++) {
       countAcceptedConnection();
-      queue.addTls('a', () => ++count.handshakes > 0, hello(1500));
+      if (sendsHello) queue.addTls('a', () => ++count.handshakes > 0, hello(1500));
       await new Promise(setImmediate);
     }
   };
@@ -149,6 +149,14 @@ test('a storm delays no HTTP/2 connection that stays within its batch', async ()
     await accept(1);
   }
   await eventually(() => count.handshakes === 120);
+});
+
+test('a flood of probes that only connect has no priority over handshakes and reads', async () => {
+  const { accept, count, read } = stormModel();
+  await accept(60);
+  read(1000);
+  await accept(300, false);
+  expect(count).toEqual({ handshakes: 60, reads: 1000 });
 });
 
 test('an endless storm loses its priority after two seconds, and the next one has it again', async () => {

@@ -107,7 +107,9 @@ export class ConnectionQueue {
       this.#burstTurns = 0;
     } else if (this.#burstTurns++ === 0) this.#burstStartMs = cpuMs();
     const mayYield = this.#burstTurns > 0 && this.#waiting > 0 && this.#waiting < MAX_WAITING;
-    const hasPriority = mayYield && cpuMs() - this.#burstStartMs < MAX_PRIORITY_MS;
+    // Probes that only connect prolong a burst without joining the queue.
+    const fillsQueue = this.#waiting >= this.#burstTurns / 4;
+    const hasPriority = mayYield && fillsQueue && cpuMs() - this.#burstStartMs < MAX_PRIORITY_MS;
     const yieldMs = hasPriority && this.#burstTurns > STORM_TURNS ? STORM_YIELD_MS : MAX_YIELD_MS;
     this.#setPriority(hasPriority);
     if ((this.#burstTurns > 0 && this.#waiting === 0) || (mayYield && cpuMs() - this.#startedMs < yieldMs)) {
