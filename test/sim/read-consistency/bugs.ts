@@ -47,11 +47,7 @@ export const BUGS: readonly ReadBug[] = [
       `if (known !== undefined && blocking === undefined) return known.first;
     if (known !== undefined) return join(known, request, clock);`,
     ],
-    [
-      'gateway/cache/coalesce.ts',
-      'return lead(dispatch, key, flight);',
-      'return (flight.first = lead(dispatch, key, flight));',
-    ],
+    ['gateway/cache/coalesce.ts', 'return lead(flight);', 'return (flight.first = lead(flight));'],
   ),
   simulated('view-not-updated', 'views', /gateway stale /, [
     'gateway/cache/views.ts',

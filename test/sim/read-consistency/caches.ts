@@ -37,7 +37,7 @@ type Place = readonly [file: string, before: string, when: string];
 export const HIT_COUNTERS: readonly HitCounter[] = [
   counter('coalescing', 'Request coalescing', 'simulator', [
     'gateway/cache/coalesce.ts',
-    'distribute(response, served, flight.request',
+    'distribute(response, served, request',
     'served.length > 1',
   ]),
   counter('views', 'Views', 'simulator', ['gateway/cache/read-caches.ts', 'keep(request, viewed);', 'true']),
