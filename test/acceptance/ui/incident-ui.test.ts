@@ -324,7 +324,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     for (const options of ['', '&mode=blackbox&maintenance=drop']) {
       await open(
         `instances/prometheus?service=db&tag=a&exporter=127.0.0.1:${exporterPort}${options}`,
-        'discovery.token',
+        'token: REPLACE_ME',
       );
       jobs.push(
         await page.evaluate(`document.querySelector('pre').textContent.replace('scrape_configs:', '')`),
