@@ -92,7 +92,7 @@ export const BUGS: readonly Bug[] = [
     what: 'a follower confirms entries that are not on its disk yet',
     caughtBy: RAFT_SAFETY,
     // With earlier seeds, the bug only makes the leader wait forever for the follower's lost entries.
-    from: 61,
+    from: 121,
     within: 50,
     edits: [
       {
