@@ -26,10 +26,10 @@ import { ownerOf, withOwner } from '../../../shared/instances/canonical-definiti
 import { definitionProblem } from '../../../shared/instances/validation.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { ApiError } from '../api.ts';
+import { Messages } from '../components/messages.tsx';
 import { useScope } from '../scope.ts';
 import { cloneOf, mergeRows, retargetedChecks, weightOf, weightProblem, withWeight } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
-import { Messages } from './plan.tsx';
 import { useSend } from './registry.ts';
 
 interface InstanceFormProps {

@@ -8,7 +8,8 @@ import type * as Previews from '../../../shared/apply/preview.ts';
 import type { ParsedFile } from '../../../shared/apply/readers.ts';
 import { type RegisteredInstance, readInstances, type Send } from '../../../shared/apply/registry.ts';
 import type { TableOptions } from '../../../shared/apply/tables/options.ts';
-import { Messages, PlanPreview } from './plan.tsx';
+import { Messages } from '../components/messages.tsx';
+import { PlanPreview } from './plan.tsx';
 import { TablePreview } from './table-preview.tsx';
 
 export interface Source {

@@ -4,11 +4,11 @@ import { useState } from 'preact/hooks';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { COLUMNS } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { Messages } from '../components/messages.tsx';
 import { PageHead } from '../components/parts.tsx';
 import { useScope } from '../scope.ts';
 import { SelectField } from './fields.tsx';
 import { ImportPreview, type ParsedSource, parseSource, type Source } from './import-preview.tsx';
-import { Messages } from './plan.tsx';
 import { useSend } from './registry.ts';
 import { useWriter } from './writer.tsx';
 

@@ -1,37 +1,9 @@
-/** Previews a plan and lists problems. */
+/** Previews a plan. */
 
-import type { ComponentChildren } from 'preact';
 import { type Plan, planSummary } from '../../../shared/apply/plan.ts';
+import { Messages } from '../components/messages.tsx';
 import { Rows } from '../components/rows.tsx';
 import { pluralize } from '../format.ts';
-
-const MAX_LISTED = 100;
-
-interface MessagesProps {
-  readonly title: string;
-  readonly lines: readonly string[];
-  readonly status?: 'warning' | 'critical';
-  readonly children?: ComponentChildren;
-}
-
-/** Renders nothing without lines. */
-export function Messages({ title, lines, status = 'critical', children }: MessagesProps) {
-  if (lines.length === 0) return null;
-  return (
-    <div class={`note ${status}`} role="alert">
-      <div>
-        <strong>{title}</strong>
-        <ul>
-          {lines.slice(0, MAX_LISTED).map((line, at) => (
-            <li key={at}>{line}</li>
-          ))}
-          {lines.length > MAX_LISTED && <li>… and {lines.length - MAX_LISTED} more</li>}
-        </ul>
-      </div>
-      {children}
-    </div>
-  );
-}
 
 interface PlanPreviewProps {
   readonly plan: Plan;

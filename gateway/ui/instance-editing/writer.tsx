@@ -4,9 +4,9 @@ import { type ComponentChildren, createContext } from 'preact';
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type BulkOptions, writeAll } from '../../../shared/apply/bulk.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
+import { Messages } from '../components/messages.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
-import { Messages } from './plan.tsx';
 import { useSend } from './registry.ts';
 
 /** Browsers open six connections per host, and a window's blocking queries hold up to two. */

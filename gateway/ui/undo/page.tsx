@@ -15,10 +15,10 @@ import {
 import { restoreAll } from '../../../shared/undo/restore.ts';
 import { ApiError } from '../api.ts';
 import { useLocalDatacenter } from '../catalog/local-datacenter.ts';
+import { Messages } from '../components/messages.tsx';
 import { EmptyState, Loaded, PageHead, Unavailable } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { withLocalTimes } from '../format.ts';
-import { Messages } from '../instance-editing/plan.tsx';
 import { useSend } from '../instance-editing/registry.ts';
 import { useWriter } from '../instance-editing/writer.tsx';
 import { useAbsence, useScope } from '../scope.ts';
