@@ -1,7 +1,7 @@
 /** Monotonic reads across gateways and agents. */
 
 import { badRequest } from '../../shared/errors.ts';
-import { discard, headerOf, type UpstreamResponse } from '../http/message.ts';
+import { discard, type HeaderList, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { type Dispatch, type Layer, type PoolRequest, redirected } from '../upstream/request.ts';
 import { leaderTarget, mayBeStale } from './cache-key.ts';
 import { indexOf } from './follow.ts';
@@ -14,13 +14,16 @@ import { indexOf } from './follow.ts';
  */
 export const enforceMinIndex: Layer = (dispatch) => (request) => {
   if (!request.kind.isRead) return dispatch(request);
-  const { headers } = request;
-  const text = headerOf(headers, 'x-proconsul-min-index') ?? headerOf(headers, 'x-consul-index');
+  const text = minIndexText(request.headers);
   if (text === undefined) return dispatch(request);
   if (!/^\d{1,15}$/.test(text))
     throw badRequest('X-Proconsul-Min-Index must be an index, such as that of X-Consul-Index.');
   return readAtLeast(dispatch, request, Number(text));
 };
+
+export function minIndexText(headers: HeaderList): string | undefined {
+  return headerOf(headers, 'x-proconsul-min-index') ?? headerOf(headers, 'x-consul-index');
+}
 
 /**
  * Indexes are per resource, so a lower one may just mean that the resource is unchanged. The leader's

@@ -32,6 +32,11 @@ export class IncompleteCatalog extends ConsulError {
   }
 }
 
+export function withShortWait<R extends PoolRequest>(request: R): R {
+  const isLong = (request.kind.blocking?.waitMs ?? 0) > SHORT_WAIT_MS;
+  return isLong ? { ...request, ...withWait(request, SHORT_WAIT_MS) } : request;
+}
+
 export class AwaitedServices {
   readonly #limitMs: number;
   readonly #clock: Clock;
@@ -41,7 +46,7 @@ export class AwaitedServices {
   #replacedMs = Number.NEGATIVE_INFINITY;
   /** Undefined while nothing is awaited. */
   #sinceMs: number | undefined;
-  #shortWaitsUntilMs = Number.NEGATIVE_INFINITY;
+  #formerIndexesUntilMs = Number.NEGATIVE_INFINITY;
 
   /** @param limitMs how long a service is awaited at most */
   constructor(limitMs: number, clock: Clock) {
@@ -68,7 +73,11 @@ export class AwaitedServices {
 
   /** Call when clients may hold an index of the former cluster. */
   expectFormerIndexes(): void {
-    this.#shortWaitsUntilMs = this.#clock.monotonicMs() + FORMER_INDEX_MS;
+    this.#formerIndexesUntilMs = this.#clock.monotonicMs() + FORMER_INDEX_MS;
+  }
+
+  expectsFormerIndexes(): boolean {
+    return this.#clock.monotonicMs() < this.#formerIndexesUntilMs;
   }
 
   listed(agents: readonly ListedAgent[], clusterId: string | undefined): void {
@@ -91,10 +100,9 @@ export class AwaitedServices {
   readonly shortWaits =
     <R extends PoolRequest>(next: Dispatch<R>): Dispatch<R> =>
     (attempt) =>
-      (attempt.kind.blocking?.waitMs ?? 0) > SHORT_WAIT_MS &&
-      this.#clock.monotonicMs() < this.#shortWaitsUntilMs
-        ? next({ ...attempt, ...withWait(attempt, SHORT_WAIT_MS) })
-        : next(attempt);
+      next(
+        attempt.kind.blocking !== undefined && this.expectsFormerIndexes() ? withShortWait(attempt) : attempt,
+      );
 
   #isWaiting(): boolean {
     return this.#sinceMs !== undefined && this.#clock.monotonicMs() - this.#sinceMs < this.#limitMs;
