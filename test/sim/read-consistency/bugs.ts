@@ -164,7 +164,7 @@ export const BUGS: readonly ReadBug[] = [
     /server\d default /,
     ['node/http/compression.ts', 'compressed = new WeakMap', 'compressed = new Map'],
     ['node/http/compression.ts', 'compressed.get(bytes)', 'compressed.get(bytes.length)'],
-    ['node/http/compression.ts', 'compressed.set(bytes,', 'compressed.set(bytes.length,'],
+    ['node/http/compression.ts', 'compressed.set(bytes, compact)', 'compressed.set(bytes.length, compact)'],
   ),
   simulated('frozen-prepared-query', undefined, /^client\d dns \S+\.query\./m, [
     'node/rpc/followed-reads.ts',
