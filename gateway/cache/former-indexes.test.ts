@@ -4,6 +4,8 @@ import { AwaitedServices } from '../upstream/awaited-services.ts';
 import { internalRead } from '../upstream/request.ts';
 import { lowerEqualIndexes } from './former-indexes.ts';
 
+const PROMETHEUS = ['User-Agent', 'Go-http-client/1.1'];
+
 function setUp(responseHeaders = ['X-Consul-Index', '25']) {
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
   const awaited = new AwaitedServices(1000, clock);
@@ -13,7 +15,7 @@ function setUp(responseHeaders = ['X-Consul-Index', '25']) {
     waits.push(kind.blocking?.waitMs);
     return shared;
   });
-  const indexOf = async (path, headers = []) =>
+  const indexOf = async (path, headers = PROMETHEUS) =>
     headerOf((await dispatch(internalRead(`/v1/${path}`, headers))).headers, 'x-consul-index');
   return { awaited, clock, indexOf, waits };
 }
@@ -31,12 +33,18 @@ test('an equal index is lowered only for five minutes after a change of cluster'
 });
 
 test.each([
-  ['the query that follows', 'health/service/web?index=24', []],
-  ['a query whose index is ahead', 'health/service/web?index=26', []],
-  ['a plain read', 'health/service/web', []],
-  ['a key', 'kv/web?index=25', []],
-  ['the event list', 'event/list?index=25', []],
-  ['a read with a minimum index', 'health/service/web?index=25', ['X-Proconsul-Min-Index', '25']],
+  ['the query that follows', 'health/service/web?index=24', PROMETHEUS],
+  ['a query whose index is ahead', 'health/service/web?index=26', PROMETHEUS],
+  ['a plain read', 'health/service/web', PROMETHEUS],
+  ['a key', 'kv/web?index=25', PROMETHEUS],
+  ['the event list', 'event/list?index=25', PROMETHEUS],
+  [
+    'a read with a minimum index',
+    'health/service/web?index=25',
+    [...PROMETHEUS, 'X-Proconsul-Min-Index', '25'],
+  ],
+  ['the client library', 'health/service/web?index=25', ['User-Agent', 'node']],
+  ['a client without a name', 'health/service/web?index=25', []],
 ])('%s gets the true index', async (_, path, headers) => {
   const { awaited, indexOf } = setUp();
   awaited.expectFormerIndexes();

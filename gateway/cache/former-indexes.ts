@@ -10,6 +10,11 @@ import { minIndexText } from './min-index.ts';
 
 /** Clients act on the index of other reads: they use it for check-and-set, reload their configuration or repeat events. */
 const DISCOVERY_PATH = /^\/v1\/(health|catalog)\//;
+/**
+ * Prometheus sends Go's default name, as do Consul's watch plans, which also skip an equal index. The client library and the
+ * web UI compare values instead, and a lower index would make them report an unchanged result.
+ */
+const GO_CLIENT = /^Go-http-client\//;
 const INDEX: ReadonlySet<string> = new Set(['x-consul-index']);
 
 /**
@@ -24,7 +29,11 @@ export function lowerEqualIndexes(awaited: Pick<AwaitedServices, 'expectsFormerI
 }
 
 function mayLower({ headers, target }: PoolRequest): boolean {
-  return DISCOVERY_PATH.test(target) && minIndexText(headers) === undefined;
+  return (
+    DISCOVERY_PATH.test(target) &&
+    GO_CLIENT.test(headerOf(headers, 'user-agent') ?? '') &&
+    minIndexText(headers) === undefined
+  );
 }
 
 function lowered(response: UpstreamResponse, { kind }: PoolRequest): UpstreamResponse {

@@ -348,7 +348,8 @@ describe.skipIf(program === undefined)('cluster identity', () => {
 
     // Prometheus may hold the same index from the lost cluster, and would ignore a response that has it.
     const indexOf = async (query: string) => {
-      const { headers } = await cluster.fetch(cluster.firstGateway, `health/service/web?stale${query}`);
+      const init = { headers: { 'User-Agent': 'Go-http-client/1.1' } };
+      const { headers } = await cluster.fetch(cluster.firstGateway, `health/service/web?stale${query}`, init);
       return Number(headers.get('X-Consul-Index'));
     };
     const change = async (index: number) => (await indexOf(`&index=${index}&wait=100ms`)) - index;
