@@ -12,6 +12,7 @@ import { beginRequest } from '../doctor-rule/processes.ts';
 export interface BrowserPage {
   /** The DevTools target ID. */
   readonly id: string;
+  /** Navigates once the current page can be left without a prompt, which the UI shows during a write. */
   open(url: string): Promise<void>;
   /**
    * Evaluates an expression in the page and awaits the result.
@@ -43,6 +44,10 @@ export interface Browser {
 
 /** Resolves to 127.0.0.1 in the browser. Unlike a loopback address, it is not a secure origin. */
 export const INSECURE_HOST = 'proconsul.test';
+
+/** Chromium shows the prompt only on a page that the user has interacted with. */
+const ASKS_BEFORE_LEAVING = `navigator.userActivation.hasBeenActive &&
+  !dispatchEvent(new Event('beforeunload', { cancelable: true }))`;
 
 const FLAGS = [
   '--headless',
@@ -199,6 +204,11 @@ function createPage(id: string, send: BrowserPage['send'], consoleErrors: readon
   return {
     id,
     open: async (url) => {
+      // An open prompt would block this command and all later ones.
+      await eventually(
+        async () => !(await evaluate<boolean>(ASKS_BEFORE_LEAVING)),
+        'a page that can be left without a prompt',
+      );
       await send('Page.navigate', { url });
     },
     evaluate,
