@@ -78,6 +78,11 @@ for (const [product, start] of [
       const narrow = await put('acl/token', { Description: 'reader', Policies: [{ Name: 'narrow' }] });
       ids.TOKEN = narrow.AccessorID;
       Object.assign(tokens, { management: cluster.token, narrow: narrow.SecretID });
+      // Until its first health check, Consul reports its server as unhealthy with 429, which the browser logs.
+      await eventually(
+        async () => (await cluster.call(cluster.servers[0], 'operator/autopilot/health')).Healthy,
+        'a healthy server',
+      );
       browser = await startBrowser();
       const size = { width: 1100, height: 700, deviceScaleFactor: 1, mobile: false };
       await browser.page.send('Emulation.setDeviceMetricsOverride', size);
