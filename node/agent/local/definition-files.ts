@@ -3,7 +3,7 @@
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isOutOfDescriptors } from '../../../shared/errors.ts';
-import { syncDirectory } from '../../raft/wal/node-disk.ts';
+import { syncDirectory } from '../../lib/sync-directory.ts';
 import type { Label } from '../manifest/format.ts';
 import type { Manifest } from '../manifest/manifest.ts';
 

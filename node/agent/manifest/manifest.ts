@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
-import { syncDirectory } from '../../raft/wal/node-disk.ts';
+import { syncDirectory } from '../../lib/sync-directory.ts';
 import { encodeLine, FIXED_PATHS, type Label, MANIFEST_FILE, missingFiles, readManifest } from './format.ts';
 
 /** The journal is compacted once it has this many more appended lines than entries. */

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import type { Env } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { runToCompletion } from '../../lib/steps.ts';
+import { syncDirectory } from '../../lib/sync-directory.ts';
 import type { Configuration } from '../../raft/core/configuration.ts';
 import { asIndex, type LogEntry } from '../../raft/core/entry.ts';
 import { DEFAULTS } from '../../raft/driver/options.ts';
@@ -22,7 +23,7 @@ import {
 } from '../../raft/snapshots/snapshot-store.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { writeFile } from '../../raft/wal/disk.ts';
-import { createNodeDisk, syncDirectory } from '../../raft/wal/node-disk.ts';
+import { createNodeDisk } from '../../raft/wal/node-disk.ts';
 import { type Restored, restoreState } from '../../raft/wal/restore.ts';
 import { type SalvagedLog, salvageLog } from '../../raft/wal/salvage.ts';
 import { Wal } from '../../raft/wal/wal.ts';

@@ -2,7 +2,7 @@
 
 import { open, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory } from '../../raft/wal/node-disk.ts';
+import { syncDirectory } from '../../lib/sync-directory.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
 import { makeFolder } from '../data-dir.ts';
 import { trialLoad } from '../offline/snapshot-file.ts';

@@ -2,6 +2,7 @@
 
 import { constants, fdatasync, write } from 'node:fs';
 import { chmod, type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { syncDirectory } from '../../lib/sync-directory.ts';
 import type { AppendFile, Disk } from './disk.ts';
 
 /** On Linux, O_DSYNC makes each write durable, which saves one system call per batch. */
@@ -62,14 +63,6 @@ export function createNodeDisk(): Disk {
     },
     syncDirectory,
   };
-}
-
-/** Makes the creation, renaming and removal of a directory's entries durable. */
-export async function syncDirectory(directory: string): Promise<void> {
-  // Windows rejects fsync on a read-only handle, so there this is left to the NTFS journal.
-  if (process.platform === 'win32') return;
-  await using handle = await open(directory, 'r');
-  await handle.sync();
 }
 
 /** Callbacks rather than promises: the log calls this for every batch. */
