@@ -1,6 +1,7 @@
 /** One gossip pool, LAN or WAN: binds the membership cores to sockets, clock, snapshot and keyring files. */
 
 import { isIP } from 'node:net';
+import { dirname } from 'node:path';
 import { type Env, shuffle, sleep } from '../../shared/env.ts';
 import { listErrors, messageOf } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/formats/go-errors.ts';
@@ -8,6 +9,7 @@ import { parseIp } from '../../shared/formats/ip.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import type { Metrics } from '../lib/metrics.ts';
+import { syncDirectory } from '../lib/sync-directory.ts';
 import { type BackgroundSave, backgroundSave } from './background-save.ts';
 import { OWN_VERSIONS } from './codec/messages.ts';
 import { encodeSerfMessage, encodeTags, keyRequest } from './codec/serf-messages.ts';
@@ -408,11 +410,23 @@ class Pool implements GossipPool {
 
   #saveKeyring(keyring: Keyring): void {
     const { keyringPath } = this.#config;
-    if (keyringPath === undefined) return;
+    const respond = (error?: unknown) =>
+      this.#driver?.feedSerf({
+        kind: 'keyring-saved',
+        error: error === undefined ? error : messageOf(error),
+      });
+    if (keyringPath === undefined) {
+      respond();
+      return;
+    }
     this.#keyringSave ??= backgroundSave(
       this.#env.clock,
-      () => writeKeyringFile(keyringPath, keyring.keys, 'indented'),
+      async () => {
+        await writeKeyringFile(keyringPath, keyring.keys, 'indented');
+        await syncDirectory(dirname(keyringPath));
+      },
       (error) => this.#serfLog.error('serf: Failed to write keyring', { error: messageOf(error) }),
+      respond,
     );
     this.#keyringSave.request();
   }

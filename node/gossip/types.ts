@@ -170,7 +170,7 @@ export interface GossipPool {
   /** @throws Error when name and payload exceed the size limits */
   fireEvent(name: string, payload: Uint8Array, coalesce: boolean): void;
   /**
-   * Changes or lists the gossip keys on every member, including this one. Each saves its own keyring file.
+   * Changes or lists the gossip keys on every member, including this one. Each saves its keyring file before it responds.
    *
    * @param key 16, 24 or 32 bytes; empty for `list`
    * @param relayFactor number of members that relay each response, 0–5

@@ -49,6 +49,8 @@ export type SerfInput =
   /** Broadcast a join intent after a successful join. */
   | { readonly kind: 'announce-join' }
   | { readonly kind: 'leave' }
+  /** The outcome of saving the keyring, for every `keyring-changed` so far. */
+  | { readonly kind: 'keyring-saved'; readonly error: string | undefined }
   /** The leave has propagated. */
   | { readonly kind: 'left' }
   | { readonly kind: 'force-leave'; readonly name: string; readonly prune: boolean; readonly token: number }
@@ -87,6 +89,7 @@ export type SerfEffect =
       /** Response payloads by member name. */
       readonly responses: ReadonlyMap<string, Uint8Array>;
     }
+  /** Save the keyring. The response to the query waits for `keyring-saved`. */
   | { readonly kind: 'keyring-changed' };
 
 export type SerfDeadline =

@@ -19,11 +19,11 @@ const MAX_KEY_LIST_BYTES = 700;
 
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
 
-export interface KeyQueryResult {
-  readonly payload: Uint8Array;
-  /** The keyring differs from before and should be saved. */
-  readonly isChanged: boolean;
-}
+/** Keeps a response within that limit, even at three bytes per character. */
+const MAX_ERROR_LENGTH = 200;
+
+/** A response, or an accepted change, which gets its response once the keyring is saved. */
+export type KeyQueryResult = Uint8Array | 'accepted';
 
 /** Returns undefined if `name` is not a keyring query. */
 export function handleKeyQuery(
@@ -33,7 +33,7 @@ export function handleKeyQuery(
 ): KeyQueryResult | undefined {
   switch (name) {
     case KEY_QUERY.list:
-      return { payload: keyResponse.encode(listKeys(keyring)), isChanged: false };
+      return keyResponse.encode(listKeys(keyring));
     case KEY_QUERY.install:
       return modify(payload, keyring, (key) => keyring.install(key));
     case KEY_QUERY.use:
@@ -50,12 +50,26 @@ function modify(
   keyring: Keyring,
   change: (key: Uint8Array) => string | undefined,
 ): KeyQueryResult {
-  const before = keyring.keys;
   const problem = keyring.isEmpty
     ? 'No keyring to modify (encryption not enabled)'
     : applied(payload, change);
-  const response = { isDone: problem === undefined, message: problem ?? '', keys: [], primaryKey: '' };
-  return { payload: keyResponse.encode(response), isChanged: before !== keyring.keys };
+  // A repeated change is saved too, because the first save may have failed.
+  return problem === undefined ? 'accepted' : changeResponse(problem);
+}
+
+/** The response to an accepted change. @param error why the keyring could not be saved */
+export function saveResponse(error: string | undefined): Uint8Array {
+  if (error === undefined) return changeResponse(undefined);
+  return changeResponse(`Failed to write keyring file: ${error.slice(0, MAX_ERROR_LENGTH)}`);
+}
+
+function changeResponse(problem: string | undefined): Uint8Array {
+  return keyResponse.encode({
+    isDone: problem === undefined,
+    message: problem ?? '',
+    keys: [],
+    primaryKey: '',
+  });
 }
 
 function applied(payload: Uint8Array, change: (key: Uint8Array) => string | undefined): string | undefined {

@@ -15,7 +15,7 @@ import {
 } from '../codec/serf-messages.ts';
 import { MEMBER_STATUS_NUMBER } from '../types.ts';
 import { log, queueBroadcast, type SerfContext } from './context.ts';
-import { handleKeyQuery } from './key-queries.ts';
+import { handleKeyQuery, saveResponse } from './key-queries.ts';
 import { isPlausible, LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 import { isOlderThanRing } from './user-events.ts';
@@ -27,6 +27,8 @@ const MAX_QUERY_BYTES = 1024;
 const MAX_RESPONSE_BYTES = 1024;
 /** Maximum local queries awaiting responses. */
 const MAX_PENDING = 256;
+/** Maximum key changes awaiting the disk. The oldest has most likely timed out at its sender. */
+const MAX_UNSAVED = 256;
 const TIMEOUT_MULT = 16;
 const RELAY_PROTOCOL = 5;
 const NS_PER_MS = 1_000_000;
@@ -48,6 +50,7 @@ export class Queries {
   readonly #context: SerfContext;
   readonly #slots = new Array<Slot | undefined>(SLOTS).fill(undefined);
   readonly #pending = new Map<bigint, Pending>();
+  readonly #unsaved: Query[] = [];
   readonly #minTime: bigint;
 
   constructor(context: SerfContext) {
@@ -120,6 +123,11 @@ export class Queries {
     this.#context.effects.push({ kind: 'query-done', token: pending.token, responses: pending.responses });
   }
 
+  /** Responds to the key changes that waited for the disk. */
+  onKeyringSaved(error: string | undefined): void {
+    for (const query of this.#unsaved.splice(0)) this.#respond(query, 0, saveResponse(error));
+  }
+
   #isNew(query: Query): boolean {
     if (query.lTime < this.#minTime) return false;
     if (isOlderThanRing(query.lTime, this.clock.time)) {
@@ -154,8 +162,12 @@ export class Queries {
       log(this.#context, 'WARN', `Unhandled internal query '${query.name.slice(6)}'`);
       return;
     }
-    if (result.isChanged) this.#context.effects.push({ kind: 'keyring-changed' });
-    this.#respond(query, 0, result.payload);
+    if (result !== 'accepted') {
+      this.#respond(query, 0, result);
+      return;
+    }
+    if (this.#unsaved.push(query) > MAX_UNSAVED) this.#unsaved.shift();
+    this.#context.effects.push({ kind: 'keyring-changed' });
   }
 
   /** Responds with the local record of the conflicting name, unless the name is this node's own. */

@@ -203,6 +203,9 @@ export class Serf {
       case 'query':
         this.#queries.start(input.name, input.payload, input.relayFactor, input.token);
         return;
+      case 'keyring-saved':
+        this.#queries.onKeyringSaved(input.error);
+        return;
       default:
         input satisfies never;
     }

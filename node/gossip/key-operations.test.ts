@@ -1,0 +1,71 @@
+/** A successful key operation has reached every running member's keyring file. */
+
+import { readFileSync } from 'node:fs';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
+import { SHORT_TIMERS, testConfig, testPool } from './testing/pool-fixture.ts';
+
+const [OLD, NEW] = [1, 2].map((byte) => new Uint8Array(16).fill(byte));
+const base64 = (key) => Buffer.from(key).toString('base64');
+/** A query outlasts a slow disk, and members learn of each other only by joining. */
+const timers = {
+  ...SHORT_TIMERS,
+  gossipIntervalMs: 500,
+  probeIntervalMs: 600_000,
+  pushPullIntervalMs: 600_000,
+};
+const env = stallTolerantEnv();
+const running = [];
+let folder = '';
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'gossip-'));
+});
+
+afterEach(async () => {
+  await Promise.all(running.splice(0).map((pool) => pool.shutdown()));
+  await rm(folder, { recursive: true });
+});
+
+const keyringOf = (name) => join(folder, `${name}.keyring`);
+const savedKeys = (name) => JSON.parse(readFileSync(keyringOf(name), 'utf8'));
+const addressOf = (pool) => `127.0.0.1:${pool.localMember().port}`;
+
+async function started(name, overrides = {}) {
+  const files = { keyringPath: keyringOf(name), snapshotPath: join(folder, `${name}.snapshot`) };
+  const { pool } = testPool(testConfig(name, { keys: [OLD], timers, ...files, ...overrides }), env);
+  running.push(pool);
+  await pool.start();
+  return pool;
+}
+
+test('a change is on disk when it is acknowledged', async () => {
+  const [a, b] = [await started('a'), await started('b')];
+  await b.join([addressOf(a)], true);
+  for (const [operation, key, expected] of [
+    ['install', NEW, [OLD, NEW]],
+    ['use', NEW, [NEW, OLD]],
+    ['remove', OLD, [NEW]],
+  ]) {
+    expect(await b.keyOperation(operation, key, 0)).toMatchObject({ numResponses: 2, error: undefined });
+    for (const name of ['a', 'b']) expect(savedKeys(name), operation).toEqual(expected.map(base64));
+  }
+});
+
+test('a change fails, also when it is repeated, until the file can be written', async () => {
+  const a = await started('a');
+  const obstacle = `${keyringOf('a')}.new`;
+  await mkdir(obstacle);
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(await a.keyOperation('install', NEW, 0)).toMatchObject({
+      error: '1/1 nodes reported failure',
+      messages: { a: expect.stringMatching(/^Failed to write keyring file: E[A-Z]+/) },
+    });
+  expect(await a.keyOperation('list', new Uint8Array(0), 0)).toMatchObject({ error: undefined });
+  await rm(obstacle, { recursive: true });
+  expect(await a.keyOperation('install', NEW, 0)).toMatchObject({ error: undefined });
+  expect(savedKeys('a')).toEqual([OLD, NEW].map(base64));
+});
