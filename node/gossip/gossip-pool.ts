@@ -16,6 +16,7 @@ import { encodeSerfMessage, encodeTags, keyRequest } from './codec/serf-messages
 import { collectSwim, type GossipSamples, gossipSamples } from './gossip-metrics.ts';
 import { Keyring, readKeyringFile, writeKeyringFile } from './keyring.ts';
 import { PoolDriver } from './pool-driver.ts';
+import { aliveNames, awaitRejoiningMembers } from './rejoining-members.ts';
 import { RemoteServers } from './remote-servers.ts';
 import { KEY_QUERY, summarizeKeyResponses } from './serf/key-queries.ts';
 import { USER_EVENT_SIZE_LIMIT } from './serf/serf.ts';
@@ -37,6 +38,8 @@ import type {
 const BROADCAST_TIMEOUT_MS = 5000;
 /** A fallback only: the query's own timeout is much shorter. */
 const KEY_OPERATION_TIMEOUT_MS = 120_000;
+/** Maximum absent members that the result of a key operation names. */
+const MAX_NAMED_MEMBERS = 8;
 /** Maximum concurrent join attempts. */
 const JOIN_PARALLELISM = 8;
 const PEEK_TIMEOUT_MS = 3000;
@@ -71,6 +74,7 @@ class Pool implements GossipPool {
   #snapshot: SnapshotFile | undefined;
   #remoteServers: RemoteServers | undefined;
   #boundPort = 0;
+  #startMs = 0;
   #keyringSave: BackgroundSave | undefined;
   #leaving: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
@@ -134,6 +138,7 @@ class Pool implements GossipPool {
     this.#driver = driver;
     if (this.#metrics !== undefined) collectSwim(this.#metrics, config.pool, driver.swim);
     this.#exchange = new StateExchange(driver, { ...setup, samples: this.#samples });
+    this.#startMs = this.#env.clock.monotonicMs();
     driver.start();
     // The remembered members are listed only now, so an earlier event would save a list without them.
     const save = () => this.#remoteServers?.save(this.members(), this.#tags.dc);
@@ -252,12 +257,22 @@ class Pool implements GossipPool {
     relayFactor: number,
   ): Promise<KeyOperationResult> {
     const driver = this.#running();
+    const restart = { atMs: this.#startMs, names: [...(this.#snapshot?.previous.alive.keys() ?? [])] };
+    const absent = await awaitRejoiningMembers(this, restart, this.#env.clock);
+    const expected = [...aliveNames(this), ...absent];
+    if (!driver.isRunning) return summarizeKeyResponses(new Map(), expected);
     const token = driver.nextToken();
-    const numNodes = this.members().filter((member) => member.status === 'alive').length;
     const responses = driver.waitFor(`query ${token}`, KEY_OPERATION_TIMEOUT_MS);
     const payload = keyRequest.encode({ key });
     driver.feedSerf({ kind: 'query', name: KEY_QUERY[operation], payload, relayFactor, token });
-    return summarizeKeyResponses(await responses, numNodes);
+    const received = await responses;
+    const result = summarizeKeyResponses(received, expected);
+    const reason = `not yet rejoined after the restart of ${this.#config.nodeName}`;
+    const reasons = absent
+      .filter((name) => !received.has(name))
+      .slice(0, MAX_NAMED_MEMBERS)
+      .map((name) => [name, reason]);
+    return { ...result, messages: { ...result.messages, ...Object.fromEntries(reasons) } };
   }
 
   subscribe(listener: (event: GossipEvent) => void): () => void {

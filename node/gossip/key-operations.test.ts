@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
+import { saveResponse, summarizeKeyResponses } from './serf/key-queries.ts';
 import { SHORT_TIMERS, testConfig, testPool } from './testing/pool-fixture.ts';
 
 const [OLD, NEW] = [1, 2].map((byte) => new Uint8Array(16).fill(byte));
@@ -34,9 +35,12 @@ const keyringOf = (name) => join(folder, `${name}.keyring`);
 const savedKeys = (name) => JSON.parse(readFileSync(keyringOf(name), 'utf8'));
 const addressOf = (pool) => `127.0.0.1:${pool.localMember().port}`;
 
-async function started(name, overrides = {}) {
+async function started(name, overrides = {}, clock = env.clock) {
   const files = { keyringPath: keyringOf(name), snapshotPath: join(folder, `${name}.snapshot`) };
-  const { pool } = testPool(testConfig(name, { keys: [OLD], timers, ...files, ...overrides }), env);
+  const { pool } = testPool(testConfig(name, { keys: [OLD], timers, ...files, ...overrides }), {
+    ...env,
+    clock,
+  });
   running.push(pool);
   await pool.start();
   return pool;
@@ -68,4 +72,59 @@ test('a change fails, also when it is repeated, until the file can be written', 
   await rm(obstacle, { recursive: true });
   expect(await a.keyOperation('install', NEW, 0)).toMatchObject({ error: undefined });
   expect(savedKeys('a')).toEqual([OLD, NEW].map(base64));
+});
+
+/** Restarts a member of a pool of two on a new port, where the other's gossip does not reach it. */
+async function afterRestart(clock = env.clock) {
+  const [peer, first] = [await started('peer'), await started('restarted')];
+  await first.join([addressOf(peer)], true);
+  await first.shutdown();
+  return { peer, restarted: await started('restarted', {}, clock) };
+}
+
+test('after a restart, an operation waits for the running members', async () => {
+  const { peer, restarted } = await afterRestart();
+  const result = restarted.keyOperation('install', NEW, 0);
+  await restarted.join([addressOf(peer)], true);
+  expect(await result).toMatchObject({ numNodes: 2, numResponses: 2, error: undefined });
+  expect(savedKeys('peer')).toEqual([OLD, NEW].map(base64));
+});
+
+test('after a restart, an operation fails without a running member, and does not join it', async () => {
+  const { restarted } = await afterRestart();
+  expect(await restarted.keyOperation('install', NEW, 0)).toMatchObject({
+    error: '1/2 nodes reported success',
+    messages: { peer: 'not yet rejoined after the restart of restarted' },
+  });
+  expect(restarted.members()).toHaveLength(1);
+});
+
+test('after a restart, an operation skips a member that has stopped', async () => {
+  const { peer, restarted } = await afterRestart();
+  await peer.shutdown();
+  expect(await restarted.keyOperation('install', NEW, 0)).toMatchObject({ numNodes: 1, error: undefined });
+});
+
+test('a running member that never rejoins is skipped after 90 s', async () => {
+  let skippedMs = 0;
+  const { restarted } = await afterRestart({
+    nowMs: () => env.clock.nowMs(),
+    monotonicMs: () => env.clock.monotonicMs() + skippedMs,
+    setTimer: (...args) => env.clock.setTimer(...args),
+  });
+  skippedMs = 90_000;
+  expect(await restarted.keyOperation('install', NEW, 0)).toMatchObject({ numNodes: 1, error: undefined });
+});
+
+test('a shutdown ends an operation that waits for members', async () => {
+  const { restarted } = await afterRestart();
+  const result = restarted.keyOperation('install', NEW, 0);
+  await restarted.shutdown();
+  expect(await result).toMatchObject({ numResponses: 0, error: expect.stringMatching(/^0\//) });
+});
+
+test('a member that joins during an operation neither fails it nor stands in for another', () => {
+  const done = (...names) => new Map(names.map((name) => [name, saveResponse(undefined)]));
+  expect(summarizeKeyResponses(done('a', 'b', 'new'), ['a', 'b']).error).toBeUndefined();
+  expect(summarizeKeyResponses(done('a', 'new'), ['a', 'b']).error).toBe('2/3 nodes reported success');
 });

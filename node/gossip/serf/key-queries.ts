@@ -101,10 +101,14 @@ function listKeys(keyring: Keyring): KeyResponse {
   return { isDone: true, message, keys: shown, primaryKey: base64(primary) };
 }
 
-/** Aggregates the responses. A malformed one counts as a failure of its sender. */
+/**
+ * Aggregates the responses. A malformed one counts as a failure of its sender.
+ *
+ * @param expected the members that must respond; others may have joined meanwhile
+ */
 export function summarizeKeyResponses(
   responses: ReadonlyMap<string, Uint8Array>,
-  numNodes: number,
+  expected: readonly string[],
 ): KeyOperationResult {
   const messages: Record<string, string> = {};
   const keys: Record<string, number> = {};
@@ -124,6 +128,7 @@ export function summarizeKeyResponses(
       primaryKeys[decoded.primaryKey] = (primaryKeys[decoded.primaryKey] ?? 0) + 1;
   }
   const numResponses = responses.size;
+  const numNodes = new Set([...expected, ...responses.keys()]).size;
   const error =
     numErrors > 0
       ? `${numErrors}/${numNodes} nodes reported failure`
