@@ -84,6 +84,45 @@ test('a flood of unused connections locks nobody out, but the last few get time 
   expect(closed(busy.open(CROWD + 1))).toEqual([CROWD]);
 });
 
+test('a client that reuses its connection does not shield the flood that follows it', async () => {
+  const { events, open, reserve } = start();
+  const [reused] = open(1);
+  reserve.markIdle(reused, 2);
+  open(1200);
+  await turns(2);
+  expect([events.refused, reserve.connections, reused.destroyed]).toEqual([0, 800, false]);
+});
+
+test('new connections that fit in half of the reserve get time for their requests', async () => {
+  const { open, reserve } = start();
+  const sockets = open(860);
+  for (const socket of sockets.slice(60)) reserve.markIdle(socket, 2);
+  await turns(2);
+  expect(closed(sockets)).toEqual([]);
+});
+
+test('the newest connection is not closed in place of older ones whose requests are queued', async () => {
+  const { open } = start();
+  const sockets = open(850);
+  for (const socket of sockets.slice(0, -1)) socket.readableLength = 1;
+  await turns(2);
+  expect(closed(sockets)).toEqual([]);
+});
+
+test('closes in the order of idleness, whether or not a connection was reused', async () => {
+  const { clock, open, reserve } = start();
+  const sockets = open(800, { isBusy: true });
+  for (const [index, requests] of [2, 1, 2, 1].entries()) {
+    reserve.markIdle(sockets[index], requests);
+    clock.advance(MIN_IDLE_MS);
+  }
+  for (const expected of [[0], [0, 1], [0, 1, 2]]) {
+    open(1, { isBusy: true });
+    await turns(2);
+    expect(closed(sockets)).toEqual(expected);
+  }
+});
+
 test('idle connections make room for other descriptors, down to a few', async () => {
   const { clock, open, reserve } = start();
   open(500);

@@ -10,7 +10,7 @@ const MAX_RESERVE = 1024;
 const MIN_CONNECTIONS = 8;
 /** A client that has paused for less than this is at work, and a close would race with its next request. */
 export const MIN_IDLE_MS = 1000;
-/** Among this many idle connections, one that was never reused is closed at once, so that a flood locks nobody out. */
+/** A connection that was never reused may be closed at once when this many newer ones wait, so that a flood locks nobody out. */
 export const CROWD = 32;
 
 /** Positions in the state that threads share. The number of connections of each thread follows. */
@@ -26,7 +26,9 @@ export type ReserveEvent = 'closed' | 'refused';
 export class DescriptorReserve {
   onEvent: ((event: ReserveEvent) => void) | undefined;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #idle = new IdleList();
+  /** The idle connections that have served several requests, and the other idle ones. */
+  readonly #reused = new IdleList();
+  readonly #fresh = new IdleList();
   readonly #release: (this: IdleConnection) => void;
   #state: Int32Array = Int32Array.of(UNLIMITED, UNLIMITED, 0);
   #slot = COUNTS;
@@ -35,7 +37,7 @@ export class DescriptorReserve {
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
     const release = (socket: IdleConnection): void => {
-      this.#idle.delete(socket);
+      this.unmarkIdle(socket);
       Atomics.sub(this.#state, this.#slot, 1);
     };
     // One listener serves all sockets.
@@ -62,7 +64,7 @@ export class DescriptorReserve {
   /** Counts a new connection, as an idle one, until it closes. @returns false if it has been refused and closed */
   admit(socket: Socket): boolean {
     const { connections } = this;
-    if (connections >= Atomics.load(this.#state, CEILING) && !this.#closeLongestIdle()) {
+    if (connections >= Atomics.load(this.#state, CEILING) && !this.#closeOne(CROWD)) {
       // A response would keep the descriptor until the client has read it.
       socket.destroy();
       this.onEvent?.('refused');
@@ -77,12 +79,14 @@ export class DescriptorReserve {
 
   /** The connection has no request, not even a part of one. @param requests how many it has served */
   markIdle(connection: IdleConnection, requests: number): void {
-    this.#idle.append(connection, this.#clock.monotonicMs(), requests);
+    this.unmarkIdle(connection);
+    (requests > 1 ? this.#reused : this.#fresh).append(connection, this.#clock.monotonicMs());
   }
 
   /** Also call it when the connection has closed. */
   unmarkIdle(connection: IdleConnection): void {
-    this.#idle.delete(connection);
+    this.#reused.delete(connection);
+    this.#fresh.delete(connection);
   }
 
   /** Closes idle connections until the reserve is free, once this turn has read the requests that have arrived. */
@@ -91,7 +95,9 @@ export class DescriptorReserve {
     this.#isTrimDue = true;
     setImmediate(() => {
       this.#isTrimDue = false;
-      for (let excess = this.#excess(); excess > 0 && this.#closeLongestIdle(); ) excess--;
+      // New connections that fit in half of the reserve are not a flood.
+      const crowd = Math.max(CROWD, Atomics.load(this.#state, CEILING) - Atomics.load(this.#state, MARK));
+      for (let excess = this.#excess(); excess > 0 && this.#closeOne(crowd); ) excess--;
     });
   }
 
@@ -119,19 +125,37 @@ export class DescriptorReserve {
     return this.connections - Atomics.load(this.#state, MARK);
   }
 
-  #closeLongestIdle(): boolean {
-    for (const { connection, requests, sinceMs } of this.#idle) {
-      // Its request waits in our own queue, or the end of its response waits for a slow reader.
-      if (connection.readableLength || connection.writableLength) continue;
-      const isCrowding = requests <= 1 && this.#idle.size > CROWD;
-      if (!isCrowding && this.#clock.monotonicMs() - sinceMs < MIN_IDLE_MS) return false;
-      this.#idle.delete(connection);
-      connection.destroy();
-      this.onEvent?.('closed');
-      return true;
-    }
-    return false;
+  /** Closes the connection that has been idle longest, or else the oldest fresh one that has `crowd` newer ones. */
+  #closeOne(crowd: number): boolean {
+    const [reused, fresh] = [firstClosable(this.#reused), firstClosable(this.#fresh)];
+    const oldest = reused === undefined || (fresh && fresh.sinceMs <= reused.sinceMs) ? fresh : reused;
+    const isIdle = oldest !== undefined && this.#clock.monotonicMs() - oldest.sinceMs >= MIN_IDLE_MS;
+    const crowded = fresh !== undefined && fresh.newer >= crowd ? fresh : undefined;
+    const chosen = isIdle ? oldest : crowded;
+    if (chosen === undefined) return false;
+    this.unmarkIdle(chosen.connection);
+    chosen.connection.destroy();
+    this.onEvent?.('closed');
+    return true;
   }
+}
+
+interface Closable {
+  readonly connection: IdleConnection;
+  readonly sinceMs: number;
+  /** How many follow it in its list. */
+  readonly newer: number;
+}
+
+function firstClosable(list: IdleList): Closable | undefined {
+  let newer = list.size;
+  for (const { connection, sinceMs } of list) {
+    newer--;
+    // Its request waits in our own queue, or the end of its response waits for a slow reader.
+    if (connection.readableLength || connection.writableLength) continue;
+    return { connection, sinceMs, newer };
+  }
+  return undefined;
 }
 
 /** This thread's instance. It limits nothing before `watchDescriptors`. */

@@ -12,7 +12,7 @@ test('keeps the order of a Map', () => {
     model.delete(connection.id);
     if (random.next() < 0.5) list.delete(connection);
     else {
-      list.append(connection, step, 0);
+      list.append(connection, step);
       model.set(connection.id, step);
     }
     expect([list.size, [...list].map((each) => [each.connection.id, each.sinceMs])]).toEqual([

@@ -10,8 +10,6 @@ export interface IdleConnection {
 interface Entry {
   readonly connection: IdleConnection;
   sinceMs: number;
-  /** How many it has served. */
-  requests: number;
   older: Entry | undefined;
   newer: Entry | undefined;
 }
@@ -33,15 +31,14 @@ export class IdleList {
   }
 
   /** Moves a listed connection to the end. */
-  append(connection: IdleConnection, sinceMs: number, requests: number): void {
+  append(connection: IdleConnection, sinceMs: number): void {
     let entry = this.#entries.get(connection);
     if (entry === undefined) {
-      entry = { connection, sinceMs, requests, older: undefined, newer: undefined };
+      entry = { connection, sinceMs, older: undefined, newer: undefined };
       this.#entries.set(connection, entry);
     }
     this.#unlink(entry);
     entry.sinceMs = sinceMs;
-    entry.requests = requests;
     entry.older = this.#newest;
     if (this.#newest === undefined) this.#oldest = entry;
     else this.#newest.newer = entry;

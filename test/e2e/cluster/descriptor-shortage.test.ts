@@ -36,6 +36,15 @@ describe.runIf(canRun)('with too few file descriptors', () => {
       if (n % 2 === 0) socket.write(REQUEST);
     }
   }
+  /** Leaves a connection that has served two requests. */
+  async function reuseConnection({ url }) {
+    const socket = connect({ host: '127.0.0.1', port: Number(new URL(url).port) });
+    sockets.push(socket.on('error', () => undefined));
+    for (let n = 0; n < 2; n++) {
+      socket.write(REQUEST);
+      await once(socket, 'data');
+    }
+  }
   const curl = async (url, ...args) => {
     const flags = ['--silent', '--show-error', '--fail', '-H', `X-Consul-Token: ${cluster.token}`];
     return (await run('curl', [...flags, ...args, url])).stdout;
@@ -64,6 +73,7 @@ describe.runIf(canRun)('with too few file descriptors', () => {
     const gateway = cluster.firstGateway;
     gateway.start([], LIMITED);
     await cluster.waitUntilReady();
+    await reuseConnection(gateway);
     await crowd(gateway);
     const Check = { TCP: cluster.servers[0].rpcAddress, Interval: '1s' };
     const service = { Name: 'web', Address: '127.0.0.1', Port: 9, Check };
