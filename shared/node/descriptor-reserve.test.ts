@@ -90,23 +90,44 @@ test('a client that reuses its connection does not shield the flood that follows
   reserve.markIdle(reused, 2);
   open(1200);
   await turns(2);
-  expect([events.refused, reserve.connections, reused.destroyed]).toEqual([0, 800, false]);
+  expect([events.refused, reserve.connections, reused.destroyed]).toEqual([0, 864, false]);
 });
 
-test('new connections that fit in half of the reserve get time for their requests', async () => {
+test('new connections get time for their requests while nobody would be refused', async () => {
   const { open, reserve } = start();
   const sockets = open(860);
-  for (const socket of sockets.slice(60)) reserve.markIdle(socket, 2);
+  for (const socket of sockets.slice(120)) reserve.markIdle(socket, 2);
   await turns(2);
   expect(closed(sockets)).toEqual([]);
 });
 
 test('the newest connection is not closed in place of older ones whose requests are queued', async () => {
   const { open } = start();
-  const sockets = open(850);
+  const sockets = open(864);
   for (const socket of sockets.slice(0, -1)) socket.readableLength = 1;
+  open(1);
   await turns(2);
   expect(closed(sockets)).toEqual([]);
+});
+
+test('a flood gives way to other descriptors at once, and frees the whole reserve once it is idle', async () => {
+  const { clock, open, reserve } = start();
+  open(1200);
+  reserve.resize(1024, 196);
+  await turns(2);
+  expect(reserve.connections).toBe(764);
+  clock.advance(MIN_IDLE_MS);
+  reserve.trimSoon();
+  await turns(2);
+  expect(reserve.connections).toBe(700);
+});
+
+test("a thread admits a few connections during another thread's flood", () => {
+  const { clock, open, reserve } = start();
+  const worker = new DescriptorReserve(clock);
+  worker.join(reserve.share(1), 1);
+  open(1200, { at: worker });
+  expect(closed(open(9, { isBusy: true }))).toEqual([8]);
 });
 
 test('closes in the order of idleness, whether or not a connection was reused', async () => {
@@ -143,6 +164,7 @@ test('threads share the count, each closes its own connections, and an ended thr
   const worker = new DescriptorReserve(clock);
   worker.join(reserve.share(2), 2);
   const sockets = open(800, { at: worker });
+  clock.advance(MIN_IDLE_MS);
   open(3, { isBusy: true });
   worker.trimSoon();
   await turns(2);

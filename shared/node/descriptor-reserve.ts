@@ -6,11 +6,14 @@ import { type IdleConnection, IdleList } from './idle-list.ts';
 
 /** An eighth of the limit, up to this number. Connections may borrow half of it while none can be closed. */
 const MAX_RESERVE = 1024;
-/** Admitted in any case, so that an operator and Prometheus can still see what has used up the descriptors. */
+/**
+ * Admitted in any case, so that an operator and Prometheus can still see what has used up the descriptors. It applies to
+ * each thread, because the one that serves DNS cannot close the connections of the HTTP threads.
+ */
 const MIN_CONNECTIONS = 8;
 /** A client that has paused for less than this is at work, and a close would race with its next request. */
 export const MIN_IDLE_MS = 1000;
-/** A connection that was never reused may be closed at once when this many newer ones wait, so that a flood locks nobody out. */
+/** At `CEILING`, a connection that was never reused is closed at once if this many newer ones wait, so that a flood locks nobody out. */
 export const CROWD = 32;
 
 /** Positions in the state that threads share. The number of connections of each thread follows. */
@@ -64,7 +67,8 @@ export class DescriptorReserve {
   /** Counts a new connection, as an idle one, until it closes. @returns false if it has been refused and closed */
   admit(socket: Socket): boolean {
     const { connections } = this;
-    if (connections >= Atomics.load(this.#state, CEILING) && !this.#closeOne(CROWD)) {
+    const isFull = connections >= Atomics.load(this.#state, CEILING);
+    if (isFull && !this.#closeOne(true) && Atomics.load(this.#state, this.#slot) >= MIN_CONNECTIONS) {
       // A response would keep the descriptor until the client has read it.
       socket.destroy();
       this.onEvent?.('refused');
@@ -95,9 +99,8 @@ export class DescriptorReserve {
     this.#isTrimDue = true;
     setImmediate(() => {
       this.#isTrimDue = false;
-      // New connections that fit in half of the reserve are not a flood.
-      const crowd = Math.max(CROWD, Atomics.load(this.#state, CEILING) - Atomics.load(this.#state, MARK));
-      for (let excess = this.#excess(); excess > 0 && this.#closeOne(crowd); ) excess--;
+      const borrowable = Atomics.load(this.#state, CEILING) - Atomics.load(this.#state, MARK);
+      for (let excess = this.#excess(); excess > 0 && this.#closeOne(excess > borrowable); ) excess--;
     });
   }
 
@@ -125,12 +128,12 @@ export class DescriptorReserve {
     return this.connections - Atomics.load(this.#state, MARK);
   }
 
-  /** Closes the connection that has been idle longest, or else the oldest fresh one that has `crowd` newer ones. */
-  #closeOne(crowd: number): boolean {
+  /** Closes the connection that has been idle longest, or else, if the process is full, the oldest of a flood. */
+  #closeOne(isFull: boolean): boolean {
     const [reused, fresh] = [firstClosable(this.#reused), firstClosable(this.#fresh)];
     const oldest = reused === undefined || (fresh && fresh.sinceMs <= reused.sinceMs) ? fresh : reused;
     const isIdle = oldest !== undefined && this.#clock.monotonicMs() - oldest.sinceMs >= MIN_IDLE_MS;
-    const crowded = fresh !== undefined && fresh.newer >= crowd ? fresh : undefined;
+    const crowded = isFull && fresh !== undefined && fresh.newer >= CROWD ? fresh : undefined;
     const chosen = isIdle ? oldest : crowded;
     if (chosen === undefined) return false;
     this.unmarkIdle(chosen.connection);
