@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
@@ -33,6 +33,25 @@ const META = {
 };
 
 describe('GET', () => {
+  test('simultaneous raw reads decode a large value once, and a new value again', async () => {
+    const from = vi.spyOn(Buffer, 'from');
+    onTestFinished(() => from.mockRestore());
+    for (const text of ['a'.repeat(100_000), 'b'.repeat(100_000)]) {
+      const found = [entry(btoa(text))];
+      const change = Promise.withResolvers();
+      let waiting = 0;
+      server.backend.stub('KVS.Get', () => {
+        if (++waiting === 10) change.resolve(found);
+        return change.promise;
+      });
+      const responses = await Promise.all(
+        Array.from({ length: 10 }, () => send(server, 'GET', '/v1/kv/a?raw')),
+      );
+      expect(responses.filter((response) => response.text === text)).toHaveLength(10);
+      expect(from.mock.calls.filter(([given]) => given === found[0].Value).length).toBe(1);
+    }
+  });
+
   test('one entry, with meta headers but no effective consistency', async () => {
     const res = await send(server, 'GET', '/v1/kv/dir/a%20b');
     expect(res.text).toBe(
