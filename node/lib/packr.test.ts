@@ -66,3 +66,11 @@ test('encodes a map whose keys are the names of methods', () => {
   const meta = { constructor: 'a', toJSON: 'b', hasOwnProperty: 'c' };
   expect(Object.entries(packr.unpack(packr.pack(meta)))).toEqual(Object.entries(meta));
 });
+
+test('a small message does not keep the buffer of an earlier large one', () => {
+  const codec = createPackr();
+  codec.pack('x'.repeat(1_000_000));
+  const bytes = codec.pack({ key: 'small' });
+  expect(bytes.buffer.byteLength).toBeLessThanOrEqual(256 * 1024);
+  expect(codec.unpack(bytes)).toEqual({ key: 'small' });
+});

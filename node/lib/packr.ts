@@ -27,6 +27,8 @@ const BYTE_ORDER_MARK = Buffer.from('\uFEFF');
 const preservingDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** Each can take 12 kB in an ordinary object. */
 const MAX_DENSE_KEYS = 16;
+/** A message may be a view of a buffer of this size, or of this multiple of its own. */
+const MAX_VIEWED = { bytes: 256 * 1024, factor: 16 };
 
 export function createPackr(given: Options = {}): Codec {
   // `toJSON` can be a key of users' metadata.
@@ -34,7 +36,7 @@ export function createPackr(given: Options = {}): Codec {
   const packr = new Packr(options);
   const withMaps = new Packr({ ...options, mapsAsObjects: false });
   return {
-    pack: (value) => packr.pack(value),
+    pack: (value) => withoutExcess(packr.pack(value)),
     unpack(bytes, keepsProtoKey = true) {
       const { foreignExtension, indexKeys } = surveyMsgpack(bytes);
       if (foreignExtension !== undefined)
@@ -44,6 +46,12 @@ export function createPackr(given: Options = {}): Codec {
         : unpack(packr, bytes);
     },
   };
+}
+
+/** msgpackr's buffers never shrink after a large message, and a blocking query keeps its request for minutes. */
+function withoutExcess(view: Buffer): Buffer {
+  const maxBytes = Math.max(MAX_VIEWED.bytes, MAX_VIEWED.factor * view.length);
+  return view.buffer.byteLength > maxBytes ? Buffer.from(view) : view;
 }
 
 function unpack(packr: Packr, bytes: Uint8Array): unknown {
