@@ -303,7 +303,9 @@ describe.skipIf(program === undefined)('cluster identity', () => {
 
   test('a recreated -bootstrap server rejoins, and without a join address is reported and moved', async () => {
     await using cluster = new LocalCluster();
-    await cluster.add({ ...THREE, clients: 1, settings: { ...THREE.settings, bootstrap_expect: 0 } });
+    // A join ends at its first success, so agents that could join each other might never meet the first server.
+    const settings = { ...THREE.settings, bootstrap_expect: 0 };
+    await cluster.add({ servers: 3, clients: 1, settings });
     const [first, second] = cluster.servers;
     Object.assign(first.settings, { bootstrap: true, retry_join: [] });
     await cluster.start();
