@@ -15,6 +15,7 @@ export const RELEASES = {
   '0.7.0': 'f37290b9',
   '0.8.0': '7deba4e0',
   '0.9.0': 'f975ff2c',
+  '0.10.0': '9ae84521',
 } as const;
 
 /** The releases whose behaviour is compared with the current build's. */

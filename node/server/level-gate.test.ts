@@ -73,7 +73,7 @@ test('a snapshot carries the level', async () => {
   expect(levelOfSnapshot(await copy.snapshot())).toBe(2);
   const snapshot = await new Harness().raiseLevel().snapshot();
   await copy.store.restore(streamOf(snapshot));
-  expect([levelOfSnapshot(snapshot), clusterLevel(copy.store.tables)]).toEqual([9, 9]);
+  expect([levelOfSnapshot(snapshot), clusterLevel(copy.store.tables)]).toEqual([10, 10]);
 });
 
 test('a server stops at a level that it does not support', () => {
@@ -121,6 +121,7 @@ test.each([
   [6, '0.6.0'],
   [7, '0.7.0'],
   [8, '0.8.0'],
+  [9, '0.10.0'],
 ])('level %i has exactly the commands, tables, RPCs and arguments of %s', (level) => {
   const earlier = new Set(listing(level - 1));
   const recorded = readFileSync(new URL(`./testing/level-${level}.txt`, import.meta.url), 'utf8');

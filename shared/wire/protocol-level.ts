@@ -10,6 +10,7 @@ export const FIRST_RELEASE = {
   7: '0.7.0',
   8: '0.8.0',
   9: '0.10.0',
+  10: '0.11.0',
 } as const;
 
 export type ProtocolLevel = keyof typeof FIRST_RELEASE;
@@ -18,7 +19,7 @@ export type ProtocolLevel = keyof typeof FIRST_RELEASE;
 export const BASE_LEVEL: ProtocolLevel = 2;
 
 /** The highest level that this release supports. */
-export const SUPPORTED_LEVEL: ProtocolLevel = 9;
+export const SUPPORTED_LEVEL: ProtocolLevel = 10;
 
 /** The level of an agent with this version. A version that is no release number counts as the current one. */
 export function levelOfRelease(version: string): ProtocolLevel {

@@ -39,6 +39,7 @@ test.each([
   ['0.8.0', 8],
   ['0.9.3', 8],
   ['0.10.0', 9],
+  ['0.11.0', 10],
 ])('release %s has level %i', (version, level) => {
   expect(levelOfRelease(version)).toBe(level);
 });
