@@ -18,11 +18,11 @@ export const RELEASES = {
   '0.10.0': '9ae84521',
 } as const;
 
-/** The releases whose behaviour is compared with the current build's. */
-export const LAST_RELEASES = Object.keys(RELEASES).slice(-2);
+/** The only release that runs beside the current build. Earlier ones only write data for it to open. */
+export const LAST_RELEASE = '0.10.0' satisfies keyof typeof RELEASES;
 
 /** The default tier builds only the last release. */
-export const TIER_RELEASES = Object.keys(RELEASES).slice(TIER === 'all' ? 0 : -1);
+export const TIER_RELEASES = TIER === 'all' ? Object.keys(RELEASES) : [LAST_RELEASE];
 
 export interface ReleaseBuild {
   readonly root: string;
@@ -37,10 +37,6 @@ const CACHE = join(ROOT, '.cache/releases');
 /** Builds the release with its own locked dependencies, unless it is cached. Needs the full git history. */
 export function releaseBuild(version: keyof typeof RELEASES): ReleaseBuild {
   return cachedBuild(version, RELEASES[version]);
-}
-
-export function isBefore(version: string, other: string): boolean {
-  return version.localeCompare(other, 'en', { numeric: true }) < 0;
 }
 
 /** The build that a benchmark's `--baseline` flag names: a release, or any commit. */

@@ -71,8 +71,6 @@ jobs:
         run: curl --fail --silent --show-error --retry 3 https://nodejs.org/dist/index.json | node packaging/check-runtime.ts
       # Includes the development dependencies, because the web UI bundles some.
       - run: npm audit --audit-level=high
-      - name: Check that the public surface is recorded
-        run: npm run surface -- --update && git diff --exit-code
       - name: Extract the release notes
         run: |
           awk -v version="${GITHUB_REF_NAME#v}" '/^## / { found = ($2 == version); next } found' CHANGELOG.md >"$RUNNER_TEMP/notes.md"

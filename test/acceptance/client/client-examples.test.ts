@@ -18,7 +18,7 @@ import { freePorts } from '../../../launch/programs.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { findConsul } from '../../e2e/tools.ts';
-import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 import { bundleWorker, installPackage, WORKERD } from '../gateway-runtimes.ts';
 import { createPki } from '../private-pki.ts';
 
@@ -121,8 +121,8 @@ describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
     ]);
   });
 
-  test.each(LAST_RELEASES)('the examples of %s are unchanged, or print the same', async (version) => {
-    const cwd = join(releaseBuild(version).root, 'docs/examples');
+  test('the examples of the last release are unchanged, or print the same', async () => {
+    const cwd = join(releaseBuild(LAST_RELEASE).root, 'docs/examples');
     const files = globSync('*.mts', { cwd });
     expect(files).toContain('live-config.mts');
     for (const file of files) {

@@ -24,7 +24,7 @@ import {
   withoutSpace,
 } from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, findPrometheusWithHttp, hasTool } from '../../e2e/tools.ts';
-import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 import { pace, runFor } from '../../timing.ts';
 import { Machines } from './machines.ts';
 
@@ -221,7 +221,7 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       afterAll(() => machines?.[Symbol.dispose]());
 
       test('upgrading', async () => {
-        await deploy(releaseBuild(LAST_RELEASES.at(-1)));
+        await deploy(releaseBuild(LAST_RELEASE));
         if (clients === 'with') await addClient();
         machines.installCurrentBuild();
         await operate(documentedCommands('operate/upgrading.md', 'Rolling upgrade')[1]);

@@ -6,13 +6,13 @@
 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 import { SEED } from '../../seed.ts';
 import { combinedLines, systematicLines } from '../../start-verdicts/command-lines.ts';
 import { configOf } from '../../start-verdicts/verdicts.ts';
 
 test('command lines and files keep their meaning', async () => {
-  const { root } = releaseBuild(LAST_RELEASES.at(-1));
+  const { root } = releaseBuild(LAST_RELEASE);
   const modules = ['config', 'flags', 'load'].map((name) => import(join(root, `node/config/${name}.ts`)));
   const released = Object.assign({}, ...(await Promise.all(modules)));
   const lines = [...systematicLines(), ...combinedLines(SEED, 300)];
@@ -26,8 +26,6 @@ test('command lines and files keep their meaning', async () => {
   });
   expect(accepted.length).toBeGreaterThan(lines.length / 2);
   for (const { line, before } of accepted) {
-    // 0.8.0 published the spaces around this address, which made it unreachable.
-    if (before.advertiseAddressWan.includes(' ')) continue;
     const { warnings: _, ...settings } = before;
     expect.soft(configOf(line), line.join(' ')).toMatchObject(settings);
   }

@@ -18,11 +18,11 @@ import { levelOfSnapshot } from '../../../node/state/snapshots/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { levelOfRelease, SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
-import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 import { pace } from '../../timing.ts';
 import { stateOf } from './server-state.ts';
 
-const VERSION = LAST_RELEASES.at(-1);
+const VERSION = LAST_RELEASE;
 const PREVIOUS = releaseBuild(VERSION);
 const level = levelOfRelease(VERSION);
 const raisesLevel = level < SUPPORTED_LEVEL;

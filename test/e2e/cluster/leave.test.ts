@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { startCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 
 const settings = {
   autopilot: { min_quorum: 3, server_stabilization_time: '0s' },
@@ -78,7 +78,7 @@ test('a server hands over its floating services on SIGTERM', async () => {
 });
 
 test('servers of the last release confirm a leave', async () => {
-  await using cluster = await startCluster({ ...THREE, release: releaseBuild(LAST_RELEASES.at(-1)) });
+  await using cluster = await startCluster({ ...THREE, release: releaseBuild(LAST_RELEASE) });
   const [upgraded, old] = cluster.servers;
   await upgraded.crash();
   await upgraded.run(CURRENT);

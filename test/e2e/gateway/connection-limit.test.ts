@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 import { useOpenCluster } from '../security.ts';
 import { startWorker } from '../workerd.ts';
 
@@ -107,7 +107,7 @@ test("the previous release's gateway uses another agent while the leader is at i
   const gateway = await cluster.gateway('previous', env);
   onTestFinished(() => gateway.crash());
   // Selecting a build needs every agent to respond.
-  await gateway.run(releaseBuild(LAST_RELEASES.at(-1)));
+  await gateway.run(releaseBuild(LAST_RELEASE));
   await gateway.crash();
   await exhaust(cluster.servers[0]);
   gateway.start();
