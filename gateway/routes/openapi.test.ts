@@ -40,3 +40,14 @@ test('the OpenAPI document is served without an upstream request', async () => {
   expect(Object.keys(paths)).toEqual(expect.arrayContaining(['/v1/kv/{key}', '/dns-query']));
   expect(pool.nodes.map(({ requests }) => requests.length)).toEqual(before);
 });
+
+test('the ID of every operation is pinned, and no other', async () => {
+  const { paths } = await (await gateway.app.request('/openapi.json')).json();
+  const ids = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, each]) => [`${method.toUpperCase()} ${path}`, each.operationId]),
+  );
+  const listed = Object.fromEntries(ids.sort(([a], [b]) => (a < b ? -1 : 1)));
+  await expect(`${JSON.stringify(listed, undefined, 2)}\n`).toMatchFileSnapshot(
+    '../../shared/model/api/operation-ids.json',
+  );
+});

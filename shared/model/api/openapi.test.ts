@@ -26,14 +26,6 @@ describe('the OpenAPI document', () => {
     expect(valuesOf('operationId', renamed)).toEqual(['catalogRegister']);
   });
 
-  test('pins the ID of every operation, and of no other', async () => {
-    const ids = Object.entries(document.paths).flatMap(([path, methods]) =>
-      Object.entries(methods).map(([method, each]) => [`${method.toUpperCase()} ${path}`, each.operationId]),
-    );
-    const listed = Object.fromEntries(ids.sort(([a], [b]) => (a < b ? -1 : 1)));
-    await expect(`${JSON.stringify(listed, undefined, 2)}\n`).toMatchFileSnapshot('./operation-ids.json');
-  });
-
   test('has no dangling references', () => {
     const references = valuesOf('$ref', document) as string[];
     expect(references.length).toBeGreaterThan(200);

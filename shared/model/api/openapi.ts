@@ -9,7 +9,7 @@ import { PATH_PARAMETERS, QUERY_PARAMETERS } from './parameters.ts';
 
 /**
  * Published operation IDs by route. Generated clients name their methods after them, so they must survive renames in
- * the operation tables. A new operation uses its table key, which `openapi.test.ts` then pins.
+ * the operation tables. A new operation uses its table key, until `gateway/routes/openapi.test.ts` pins it.
  */
 const PINNED_IDS: Readonly<Record<string, string>> = operationIds;
 
