@@ -145,11 +145,7 @@ export default defineConfig([
   { ...agentAndCli, entry: ['node/cli/commands/agent-command.ts'] },
   {
     ...agentAndCli,
-    entry: {
-      main: 'node/main.ts',
-      'http-thread': 'node/http/workers/http-thread.ts',
-      'dns-thread': 'node/agent/dns/dns-thread.ts',
-    },
+    entry: { main: 'node/main.ts' },
     esbuildPlugins: [
       ...agentAndCli.esbuildPlugins,
       {

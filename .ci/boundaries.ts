@@ -32,7 +32,6 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'node/rpc',
     'node/tls',
   ],
-  'node/threads.ts': ['shared', 'node/lib'],
   'node/http': [
     'shared',
     'node/lib',
@@ -41,7 +40,6 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'node/config',
     'node/prepared-query',
     'node/rpc',
-    'node/threads.ts',
     'node/tls',
   ],
   'node/agent': [
@@ -57,7 +55,6 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'node/raft',
     'node/gossip',
     'node/rpc',
-    'node/threads.ts',
     'node/tls',
   ],
   'node/cli-runtime': ['shared', 'node/lib', 'node/config'],

@@ -132,13 +132,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'Linux',
     isFromSource: true,
   },
-  {
-    name: 'threads',
-    file: 'throughput/threads.ts',
-    minutes: 1,
-    summary: 'CPU time per request on each agent thread',
-    needs: 'Linux',
-  },
   { name: 'stall', file: 'scale/stall.ts', minutes: 2, summary: 'Latency of small reads during large ones' },
   {
     name: 'idle',

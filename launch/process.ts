@@ -76,7 +76,7 @@ export function startProcess(options: ProcessOptions): LocalProcess {
       GATEWAY_PROCESSES: '1',
       GATEWAY_TOKEN: process.env.PROCONSUL_GATEWAY_TOKEN,
       ...withoutConsulVariables(process.env),
-      // Its log reveals a rejection more reliably than its exit: threads and gateway workers are replaced.
+      // Its log reveals a rejection more reliably than its exit: gateway workers are replaced.
       NODE_OPTIONS: process.env.NODE_OPTIONS?.replaceAll(EXIT_ON_REJECTION, ''),
       ...options.env,
     },

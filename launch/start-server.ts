@@ -186,8 +186,6 @@ class Installation {
         'agent',
         ...(directory === undefined ? ['-dev'] : [...PERSISTENT_FLAGS, `-data-dir=${directory}`]),
         ...['-node=test', '-bind=127.0.0.1', '-log-level=info'],
-        // Parallel test workers already use the cores.
-        '-hcl=performance { http_threads = 0 }',
         ...(this.#token === '' ? [] : [acl]),
         ...(this.#options.args ?? []),
         ...[`-http-port=${http}`, `-dns-port=${dnsPort}`, `-server-port=${server}`],

@@ -11,8 +11,6 @@ import { allowLargePages } from './elf.ts';
 import { collectNotices, formatNotices, type Plugin, parseNotices } from './notices.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-/** Worker thread entry points; see `node/threads.ts`. */
-const THREADS = ['http-thread', 'dns-thread'];
 /** Native addons, which `node:ffi` and plain JavaScript replace, and an optional dependency of `debug`. */
 const OMITTED = /^(koffi|msgpackr-extract|supports-color)$/;
 
@@ -39,10 +37,7 @@ export async function bundleScripts(work: string): Promise<void> {
   await build({
     config: false,
     silent: true,
-    entry: {
-      single: join(ROOT, 'packaging/proconsul.cjs'),
-      ...Object.fromEntries(THREADS.map((name) => [name, join(ROOT, `dist/node/${name}.js`)])),
-    },
+    entry: { single: join(ROOT, 'packaging/proconsul.cjs') },
     outDir: work,
     format: 'cjs',
     platform: 'node',
@@ -68,7 +63,6 @@ export async function bundleScripts(work: string): Promise<void> {
 export function makeExecutable(work: string, arch: string, output: string): void {
   const config = join(work, 'sea.json');
   const ui = Object.keys(UI_FILE_TYPES).map((name) => [name, join(ROOT, 'dist/ui', name)]);
-  const threads = THREADS.map((name) => [`${name}.js`, join(work, `${name}.cjs`)]);
   writeFileSync(
     config,
     JSON.stringify({
@@ -80,7 +74,7 @@ export function makeExecutable(work: string, arch: string, output: string): void
       // V8's code cache is specific to a platform.
       useCodeCache: process.platform === 'linux' && arch === process.arch,
       execArgv: ['--experimental-ffi', '--disable-warning=ExperimentalWarning'],
-      assets: Object.fromEntries([...ui, ...threads, [NOTICES_FILE, join(work, NOTICES_FILE)]]),
+      assets: Object.fromEntries([...ui, [NOTICES_FILE, join(work, NOTICES_FILE)]]),
     }),
   );
   run(process.execPath, ['--build-sea', config], work);

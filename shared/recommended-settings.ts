@@ -48,11 +48,6 @@ export const RECOMMENDED = {
     effect: 'Saves hourly backups, within 1 GiB',
     warning: 'no-backup',
   },
-  'performance.http_threads': {
-    on: 'server',
-    value: () => 0,
-    effect: 'Starts no worker threads, whatever the number of cores. Raise it if one core is not enough',
-  },
   GATEWAY_PROCESSES: {
     on: 'gateway',
     value: () => 1,

@@ -15,11 +15,8 @@ export const TOKENS = {
   discovery: 'e2e00000-0000-4000-8000-000000000004',
 } as const;
 
-/** Forces HTTP threads on, because most test machines have too few cores to enable them by default. */
-export const HTTP_THREADS = { performance: { http_threads: 1 } };
-
 /**
- * Secures the agents that this process and its children start from now on, and gives each a worker thread.
+ * Secures the agents that this process and its children start from now on.
  *
  * @param tokens additions to `acl.tokens`
  * @returns the files, which the members need while they run
@@ -27,7 +24,7 @@ export const HTTP_THREADS = { performance: { http_threads: 1 } };
 export function secureAgents(tokens: Readonly<Record<string, string>> = {}): Disposable {
   const folder = mkdtempSync(join(tmpdir(), 'secured-'));
   const file = join(folder, 'secured.json');
-  writeFileSync(file, JSON.stringify({ ...securedConfig(folder, tokens), ...HTTP_THREADS }));
+  writeFileSync(file, JSON.stringify(securedConfig(folder, tokens)));
   process.env.PROCONSUL_AGENT_CONFIG = file;
   return { [Symbol.dispose]: () => rmSync(folder, { recursive: true, force: true }) };
 }

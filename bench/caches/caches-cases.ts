@@ -7,7 +7,6 @@ import {
   blockingQueries,
   lookups,
   reads,
-  slowReaders,
   streams,
   type Workload,
 } from './caches-workloads.ts';
@@ -15,8 +14,8 @@ import {
 export interface Case {
   /** That of the cache's hit counter in the read-consistency test, with hyphens. */
   readonly name: string;
-  /** The member that takes the load. `worker` is a server with worker threads. */
-  readonly via: 'gateway' | 'client' | 'server' | 'worker';
+  /** The member that takes the load. */
+  readonly via: 'gateway' | 'client' | 'server';
   readonly workload: Workload;
   readonly off: {
     readonly edits?: readonly Edit[];
@@ -24,7 +23,7 @@ export interface Case {
     readonly gatewayEnv?: Readonly<Record<string, string>>;
   };
   /** Default: saving CPU time. */
-  readonly purpose?: 'memory' | 'outages';
+  readonly purpose?: 'outages';
   /** Of all 100 services together. Default: 1000. */
   readonly instances?: number;
 }
@@ -101,25 +100,6 @@ export const CASES: readonly Case[] = [
     via: 'client',
     workload: SERVICE_LOOKUPS,
     off: patch('node/rpc/followed-reads.ts', 'if (!endpoint.isFollowable) return', 'return'),
-  },
-  {
-    name: 'worker-responses',
-    via: 'worker',
-    workload: reads(HEALTH),
-    off: patch('node/http/workers/http-thread.ts', 'task.cacheValidity && new', 'undefined && new'),
-  },
-  {
-    name: 'worker-bodies',
-    via: 'worker',
-    workload: slowReaders,
-    off: patch('node/http/workers/shared-bodies.ts', 'if (body.length < SHARED_FROM_BYTES) return', 'return'),
-    purpose: 'memory',
-  },
-  {
-    name: 'worker-reads',
-    via: 'worker',
-    workload: SERVICE_LOOKUPS,
-    off: patch('node/agent/dns/read-cache.ts', 'this.#values.set(key, entry);', ''),
   },
   {
     name: 'service-records',

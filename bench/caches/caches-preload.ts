@@ -1,4 +1,4 @@
-/** Patches the source of an agent or gateway and its worker threads, through `--import`. */
+/** Patches the source of an agent or gateway, through `--import`. */
 
 import { flushCompileCache } from 'node:module';
 import { plant } from '../../test/sim/bugs.ts';

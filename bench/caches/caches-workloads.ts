@@ -1,9 +1,6 @@
 /** The data and the workloads of the cache benchmark. */
 
 import { Resolver } from 'node:dns/promises';
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { connect } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
@@ -128,32 +125,6 @@ export const streams: Workload = async (site) => {
   };
   const receivers = await Promise.all(Array.from({ length: WATCHERS }, open));
   return afterEachChange(site, WATCHERS, (tag) => Promise.all(receivers.map((receive) => receive(tag))));
-};
-
-/** Blocking queries for a 200 kB value over HTTP/2, whose clients do not read the response body. */
-export const slowReaders: Workload = ({ cleanup, cluster, server }) => {
-  const { ports, tls } = server.settings as {
-    ports: { https: number };
-    tls: { defaults: { ca_file: string } };
-  };
-  let version = 0;
-  const put = () => cluster.call(server, 'kv/large', String(version++).padEnd(200_000));
-  return async (durationMs) => {
-    await put();
-    const [entry] = await cluster.call<{ ModifyIndex: number }[]>(server, 'kv/large');
-    const session = connect(`https://127.0.0.1:${ports.https}`, {
-      ca: readFileSync(tls.defaults.ca_file),
-      settings: { initialWindowSize: 0 },
-    });
-    cleanup.defer(() => session.destroy());
-    const responses = Array.from({ length: WATCHERS }, async () => {
-      const path = `/v1/kv/large?raw&index=${entry?.ModifyIndex}`;
-      const [headers] = await once(session.request({ ':path': path, ...AS_READER }), 'response');
-      if (headers[':status'] !== 200) throw new Error(`${path}: status ${headers[':status']}`);
-    });
-    await Promise.all([...responses, sleep(durationMs / 2).then(put)]);
-    return WATCHERS;
-  };
 };
 
 /** Retags an instance and calls `read`, repeatedly. @param requests that one call completes */

@@ -15,7 +15,7 @@ import { requireMatches } from '../../test/sim/bugs.ts';
 import { HIT_COUNTERS } from '../../test/sim/read-consistency/caches.ts';
 import { SOURCE } from '../../test/sim/read-consistency/processes.ts';
 import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
-import { cpuUs, privateKib } from '../harness/process-usage.ts';
+import { cpuUs } from '../harness/process-usage.ts';
 import { median } from '../harness/workloads.ts';
 import { CASES, type Case } from './caches-cases.ts';
 import { populate, READER_TOKEN } from './caches-workloads.ts';
@@ -38,7 +38,7 @@ if (!flags.only.every((name) => names.includes(name)))
 const selected = CASES.filter(({ name }) => flags.only.includes(name));
 for (const { name, off } of selected) requireMatches({ name, edits: off.edits ?? [] });
 
-console.log(`CPU time or memory of all processes per request: median (range) of ${flags.rounds} rounds`);
+console.log(`CPU time of all processes per request: median (range) of ${flags.rounds} rounds`);
 printRow('cache', 'on', 'off', 'saving');
 for (const each of selected) await compare(each);
 
@@ -54,7 +54,7 @@ async function compare(subject: Case): Promise<void> {
   const pids = [...on.pids, ...off.pids];
   const warmUs = cpuUs(pids) + WARM_UP_US;
   do await Promise.all([on.run(TURN_MS), off.run(TURN_MS)]);
-  while (subject.purpose !== 'memory' && cpuUs(pids) < warmUs);
+  while (cpuUs(pids) < warmUs);
   const rounds: [number, number][] = [];
   while (rounds.length < Number(flags.rounds)) {
     const costs = [on.startRound(), off.startRound()] as const;
@@ -63,8 +63,7 @@ async function compare(subject: Case): Promise<void> {
     rounds.push([costs[0](), costs[1]()]);
   }
   if (subject.purpose !== 'outages' && !on.hadHit()) throw new Error(`${subject.name} had no hit`);
-  const cost = (side: 0 | 1) =>
-    `${median(rounds.map((costs) => costs[side])).toFixed(1)} ${subject.purpose === 'memory' ? 'KiB' : 'µs'}`;
+  const cost = (side: 0 | 1) => `${median(rounds.map((costs) => costs[side])).toFixed(1)} µs`;
   const savings = rounds.map(([cached, uncached]) => Math.round(100 * (1 - cached / uncached)));
   printRow(
     subject.name,
@@ -97,7 +96,7 @@ async function start(subject: Case, variant: Case['off'], cleanup: AsyncDisposab
       servers: 1,
       clients: via === 'client' ? 1 : 0,
       hasGateway: via === 'gateway',
-      settings: { performance: { http_threads: via === 'worker' ? 1 : 0 }, ...variant.settings },
+      settings: { ...variant.settings },
       gatewayEnv: {
         GATEWAY_DNS_LISTEN: `127.0.0.1:${gatewayDnsPort}`,
         GATEWAY_DNS_TOKEN: READER_TOKEN,
@@ -126,7 +125,7 @@ async function start(subject: Case, variant: Case['off'], cleanup: AsyncDisposab
   await populate(site, subject.instances);
   const run = await subject.workload(site);
   const pids = cluster.processes().map(({ pid }) => pid);
-  const usage = () => (subject.purpose === 'memory' ? privateKib(server.process.pid) : cpuUs(pids));
+  const usage = () => cpuUs(pids);
   let requests = 0;
   return {
     pids,

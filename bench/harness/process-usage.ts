@@ -47,7 +47,7 @@ function readProc(pid: number, file: string): string {
 }
 
 /** CPU time in microseconds by thread ID. The main thread's ID equals the PID. */
-export function threadUs(pid: number): ReadonlyMap<number, number> {
+function threadUs(pid: number): ReadonlyMap<number, number> {
   return new Map(
     readdirSync(`/proc/${pid}/task`).map((thread) => {
       const [ranNs = '0'] = readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ');

@@ -50,13 +50,11 @@ const dns =
   };
 
 const WORKLOADS = [
-  { name: 'agent-http', threads: 0, run: http('agent', 'passing') },
-  { name: 'agent-dns', threads: 0, run: dns('agent') },
-  { name: 'gateway-http', threads: 0, run: http('gateway', 'passing') },
-  { name: 'gateway-view', threads: 0, run: http('gateway', 'passing&stale') },
-  { name: 'gateway-dns', threads: 0, run: dns('gateway') },
-  { name: 'worker-http', threads: 1, run: http('agent', 'passing') },
-  { name: 'worker-dns', threads: 1, run: dns('agent') },
+  { name: 'agent-http', run: http('agent', 'passing') },
+  { name: 'agent-dns', run: dns('agent') },
+  { name: 'gateway-http', run: http('gateway', 'passing') },
+  { name: 'gateway-view', run: http('gateway', 'passing&stale') },
+  { name: 'gateway-dns', run: dns('gateway') },
 ];
 
 interface Result {
@@ -73,10 +71,7 @@ export async function compareCounting(only: readonly string[], minutes: number):
   const endMs = performance.now() + 60_000 * minutes;
   const rounds: Result[][] = [];
   while (rounds.length < MIN_PAIRS || performance.now() < endMs) {
-    const round: Result[] = [];
-    for (const [threads, workloads] of Map.groupBy(selected, (each) => each.threads))
-      round.push(...(await measurePair(threads, workloads, rounds.length % 2 === 1)));
-    rounds.push(round);
+    rounds.push(await measurePair(selected, rounds.length % 2 === 1));
   }
   const means = rounds.map((round) => ({
     name: 'mean',
@@ -88,15 +83,11 @@ export async function compareCounting(only: readonly string[], minutes: number):
     printRow(name, ...FIGURES.map((_, at) => confidenceInterval(figure(results, at))));
 }
 
-async function measurePair(
-  threads: number,
-  workloads: typeof WORKLOADS,
-  isReversed: boolean,
-): Promise<Result[]> {
+async function measurePair(workloads: typeof WORKLOADS, isReversed: boolean): Promise<Result[]> {
   await using cleanup = new AsyncDisposableStack();
   const subjects = new Map<string, Subject>();
   for (const side of isReversed ? (['off', 'on'] as const) : (['on', 'off'] as const))
-    subjects.set(side, await start(threads, INTERVALS[side], cleanup));
+    subjects.set(side, await start(INTERVALS[side], cleanup));
   // All before the first measurement, because each workload deoptimizes code that it shares with the others.
   for (const { run } of workloads)
     await Promise.all(
@@ -140,14 +131,13 @@ const printRow = (...cells: string[]) =>
       .trimEnd(),
   );
 
-async function start(threads: number, interval: string, cleanup: AsyncDisposableStack): Promise<Subject> {
+async function start(interval: string, cleanup: AsyncDisposableStack): Promise<Subject> {
   const [dnsPort = 0] = await freePorts(1);
   const cluster = await startCluster({
     servers: 1,
     token: TOKEN,
     settings: {
       consumer_report_interval: interval,
-      performance: { http_threads: threads },
       acl: { enabled: true, default_policy: 'allow', tokens: { initial_management: TOKEN, dns: TOKEN } },
     },
     gatewayEnv: {

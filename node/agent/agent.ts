@@ -5,7 +5,6 @@ import { type Env, until } from '../../shared/env.ts';
 import { messageOf, refused } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
-import { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import { keysNeedingRestart, withReloaded } from '../config/reloadable.ts';
 import type { HttpServer } from '../http/http-server.ts';
@@ -58,15 +57,13 @@ import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
 import { createRpcSecurity, warnIfUnauthenticated } from './rpc-security.ts';
 import { connectServiceManager, type ServiceManager } from './service-manager.ts';
-import { listenerFields, startHttp, threadsFor } from './start-http.ts';
+import { listenerFields, startHttp } from './start-http.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
 import { watchTokens } from './token-watch.ts';
 
 /** How long shutdown waits for in-flight HTTP requests. */
 const HTTP_DRAIN_MS = 1000;
-/** Enough for about 250,000 queries per second. */
-const MAX_DNS_THREADS = 4;
 const UNCONFIRMED_LEAVE =
   'the server has stopped, but its removal from Raft is unconfirmed. If "proconsul operator raft list-peers -stale" on another server lists it, start it again or run "proconsul force-leave NAME"';
 
@@ -131,22 +128,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   const security = createRpcSecurity(config, pools, tls, env);
   const manifest = dataDir === undefined ? undefined : new Manifest(dataDir, log);
   const tokens = createAgentTokens(config, log, manifest);
-  const threads = threadsFor(config);
-  const cacheValidity = config.isServer && threads > 0 ? new CacheValidity() : undefined;
-  if (cacheValidity !== undefined) tokens.subscribe(() => cacheValidity.invalidateAll());
   const core = config.isServer
-    ? await createServerCore(
-        config,
-        nodeId,
-        pools,
-        security,
-        tokens,
-        metrics,
-        env,
-        log,
-        options.onFatal,
-        cacheValidity,
-      )
+    ? await createServerCore(config, nodeId, pools, security, tokens, metrics, env, log, options.onFatal)
     : createClientCore(config, pools, security, tokens, metrics, env, log);
   const autoEncrypt =
     config.isServer || !config.autoEncrypt.tls
@@ -224,10 +207,6 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       collectPoolStats(metrics, pools.lan);
       stops.push(watchLog(pools.lan, env.clock).cancel);
       if (config.acl.enabled) stops.push(watchTokens(tokens, core.callers, pools.lan, env.clock).cancel);
-      const dnsThreads = cacheValidity && {
-        count: Math.min(MAX_DNS_THREADS, threads),
-        cacheValidity,
-      };
       const lookups = config.consumerReportIntervalMs > 0 ? new LookupCounter(env.clock) : undefined;
       stops.push(reportConsumers(lookups, options, core, tokens).cancel);
       dns = await startAgentDns(
@@ -237,12 +216,11 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         env,
         metrics,
         log,
-        dnsThreads,
         lookups,
         core.callerTable,
       );
       audit = await openAuditLog(config.audit, env.clock, log.named('audit'), metrics);
-      http = await startHttp(options, core, tokens, api, metrics, tls, audit, cacheValidity, lookups);
+      http = await startHttp(options, core, tokens, api, metrics, tls, audit, lookups);
       log.info('started state syncer');
       if (config.docker.enabled) {
         const { startDockerRegistration } = await import('./sources/docker/docker.ts');
@@ -349,13 +327,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     pools,
     core,
     local,
-    monitor(level, receive) {
-      const end = options.monitor.subscribe(level, receive);
-      // Invalidate the worker caches, so that requests reach the main thread and are logged.
-      cacheValidity?.invalidateAll();
-      dns?.logChanged();
-      return end;
-    },
+    monitor: (level, receive) => options.monitor.subscribe(level, receive),
     events,
     metrics,
     reload: () => agent.reload(),

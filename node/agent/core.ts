@@ -10,7 +10,6 @@ import { AuthorizerCache } from '../acl/authorizer-cache.ts';
 import { ALLOW_ALL_RESOLVER, type CallerResolver, createCallerResolver } from '../acl/caller-resolver.ts';
 import { createRemoteTokens } from '../acl/remote-tokens.ts';
 import { timedResolver } from '../acl/token-metrics.ts';
-import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import { defineMetric } from '../lib/metric-definitions.ts';
 import type { Metrics } from '../lib/metrics.ts';
@@ -80,7 +79,6 @@ export async function createServerCore(
   env: Env,
   log: Logger,
   onFatal: (error: Error) => void,
-  cacheValidity: CacheValidity | undefined,
 ): Promise<Core> {
   // Client agents never load Raft and the state store.
   const { createServer } = await import('../server/server.ts');
@@ -100,7 +98,6 @@ export async function createServerCore(
     onFatal,
     newAuthority,
     agentTokens,
-    cacheValidity,
     snapshotStores: snapshotStoresOf(config, env.clock),
   });
   return {

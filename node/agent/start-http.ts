@@ -1,6 +1,5 @@
-/** Starts an agent's HTTP listeners and worker threads from its configuration. */
+/** Starts an agent's HTTP listeners from its configuration. */
 
-import { availableParallelism } from 'node:os';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -8,13 +7,11 @@ import { limitRequestMemory, reportMemoryRefusals } from '../../shared/node/requ
 import { stallPolicy } from '../../shared/node/stalls.ts';
 import { otlpEndpoint } from '../../shared/telemetry/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
-import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
 import { defineMetric } from '../lib/metric-definitions.ts';
 import type { Metrics } from '../lib/metrics.ts';
-import { canSharePorts } from '../threads.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
 import type { createAgentApi } from './agent-api.ts';
 import type { Core } from './core.ts';
@@ -36,7 +33,6 @@ export async function startHttp(
   metrics: Metrics,
   tls: AgentTls,
   audit: AuditLog | undefined,
-  cacheValidity: CacheValidity | undefined,
   lookups: LookupCounter | undefined,
 ): Promise<HttpServer | undefined> {
   // The RPC listener shares this limit.
@@ -44,16 +40,12 @@ export async function startHttp(
   stallPolicy.endsAlways = false;
   const refusals = metrics.counter(MEMORY_REFUSALS);
   reportMemoryRefusals(log, () => refusals.add(1));
-  if (config.httpThreads > 0 && !canSharePorts)
-    log.warn('Ignoring performance.http_threads, because threads cannot share a port on this system');
   const listen = listenAddresses(config);
   if (listen.length === 0) return undefined;
   const builtIn = () => loadUiAssets(config.uiContentPath, log);
   const uiAssets = config.uiDir === '' ? builtIn : () => uiFolder(config.uiDir);
   const server = await startHttpServer({
     listen,
-    threads: threadsFor(config),
-    cacheValidity: observesEveryRequest(config) ? undefined : cacheValidity,
     tls: () => tls.https,
     dependencies: {
       backend,
@@ -80,24 +72,8 @@ export async function startHttp(
   return server;
 }
 
-/** Auditing and tracing must observe every request, which rules out worker caching. */
-function observesEveryRequest({ audit }: Config): boolean {
-  return audit.enabled || isTracing();
-}
-
 function isTracing(): boolean {
   return otlpEndpoint(process.env, 'TRACES') !== '';
-}
-
-/** Cap on the automatic thread count. Each thread uses about 15 MB. */
-const MAX_AUTO_HTTP_THREADS = 8;
-
-export function threadsFor({ httpThreads, isServer }: Config): number {
-  if (!canSharePorts) return 0;
-  if (httpThreads >= 0) return httpThreads;
-  if (!isServer || process.platform !== 'linux') return 0;
-  // Reserve two cores for the main thread, disk syncs and garbage collection.
-  return Math.min(MAX_AUTO_HTTP_THREADS, Math.max(0, availableParallelism() - 2));
 }
 
 export function listenerFields({ host, port, url }: BoundAddress) {

@@ -1,4 +1,4 @@
-/** Consul keys that are deprecated aliases, ignored, or rejected as unsupported security features. */
+/** Keys that are deprecated aliases, ignored, or rejected as unsupported security features. */
 
 import { anything, mapOf, unused } from '../../shared/model/schema.ts';
 import {
@@ -98,6 +98,9 @@ export const COMPATIBILITY_SETTINGS = {
     segmentNameLimit: int(''),
     syncCoordinateIntervalMin: text(''),
     syncCoordinateRateTarget: float(''),
+  }),
+  ...unused('an agent serves requests on one core. Add gateways or gateway processes for more capacity', {
+    httpThreads: int('', { file: 'performance.http_threads' }),
   }),
   ...unused('there is no peering', {
     peeringEnabled: bool('', { file: 'peering.enabled', default: true }),

@@ -422,6 +422,14 @@ test('warns about an ignored setting and gives the reason', () => {
   ]);
 });
 
+test('performance.http_threads is ignored, and the 0 that init wrote gets no warning', () => {
+  const warningsAt = (http_threads: number) => build({ ...valid, performance: { http_threads } }).warnings;
+  expect(warningsAt(0)).toEqual([]);
+  expect(warningsAt(4)).toEqual([
+    expect.stringMatching(/^performance.http_threads has no effect: .*gateways/),
+  ]);
+});
+
 test("reads the CA's cluster ID and leaf TTL in either key style", () => {
   const connect = { ca_config: { cluster_id: 'c1', LeafCertTTL: '2h' } };
   expect(build({ ...valid, connect }).caConfig).toEqual({ ClusterID: 'c1', LeafCertTTL: '2h' });

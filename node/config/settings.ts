@@ -319,10 +319,6 @@ export const SETTINGS = struct('', {
       min: 1,
       max: 10,
     }),
-    httpThreads: int(
-      'Number of HTTP worker threads that offload the main thread. Servers add up to four threads for DNS over UDP. 0 disables them. -1 uses one per core beyond the second, at most eight, on Linux servers, and none elsewhere. macOS and Windows ignore it, with a warning.',
-      { default: -1, dev: 0, min: -1, max: 64 },
-    ),
     leaveDrainTimeMs: durationMs('Time a leaving server waits for in-flight requests.', {
       self: 'LeaveDrainTime',
       default: 5000,

@@ -4,7 +4,6 @@ import { type Admission, declaredBytes } from '../../shared/callers/admission.ts
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
-import { plainAddress } from '../../shared/formats/ip.ts';
 import { withoutPorts } from '../../shared/http/forwarded-for.ts';
 import { HeldRequests } from '../../shared/http/held-requests.ts';
 import { endsInId } from '../../shared/http/id-paths.ts';
@@ -23,18 +22,14 @@ import { QuerySyntaxError } from './query-string.ts';
 import { errorReply, isStream, NOT_FOUND, type Reply, type StreamReply, textReply } from './reply.ts';
 import { type HttpContext, HttpRequest } from './request.ts';
 import { logFailed, logFinished, maskedUrl } from './request-log.ts';
-import { apiCounters, cacheHitCounter, countOutcome, requestTimers } from './request-metrics.ts';
+import { apiCounters, countOutcome, requestTimers } from './request-metrics.ts';
 import { redirectReply, sendReply, sendStream } from './respond.ts';
 import type { Route, Router } from './router.ts';
 import { unroutedReply } from './ui.ts';
 import { passingWarner, rejectUnsupportedParameters } from './unsupported-parameters.ts';
 import { cleanPath, escapePath, parseTarget, type RequestTarget } from './url-path.ts';
-import type { CacheHits } from './workers/messages.ts';
 
 const NO_HEADERS: readonly string[] = [];
-const NO_BYTES = new Uint8Array(0);
-/** A response that a worker thread has already sent. */
-const SENT = { destroyed: false, writableFinished: true, once: () => undefined };
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
 /** Never sent. The status is nginx's for this case, and appears in the audit log. */
 const CLIENT_GONE: Reply = { status: 499, headers: NO_HEADERS, body: '' };
@@ -49,8 +44,6 @@ const BAD_REQUEST: Reply = { ...textReply(400, '400 Bad Request'), closes: true 
 /** Handles requests under one configuration. A reload creates a new dispatcher. */
 export interface Dispatcher {
   dispatch(incoming: Incoming, response: Outgoing): void;
-  /** Records metrics for requests that a worker thread served from its cache. */
-  count(requests: CacheHits): void;
 }
 
 /** @throws Error when a setting cannot be used, such as a malformed CIDR block */
@@ -66,7 +59,6 @@ export function createDispatcher(
   const rules = accessRules(config);
   const { audit, callerTable, log, env, lookups, metrics } = dependencies;
   const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics, router.routes);
-  const countCacheHits = metrics && cacheHitCounter(metrics);
   const countersOf = metrics === undefined ? () => undefined : apiCounters(metrics, config.nodeName);
   const warningOfPassing = passingWarner(log, env.clock);
 
@@ -143,12 +135,10 @@ export function createDispatcher(
       try {
         if (isStream(reply)) sendStream(response, reply, rules.headers);
         else {
-          // Disable worker caching while requests are logged, because only the main thread logs them.
-          const sent = isLogged && reply.stamp !== undefined ? { ...reply, stamp: undefined } : reply;
           sendReply(
             incoming,
             response,
-            closingWhenDone(reportingLostLeader(request, warningOfPassing(request, incoming, sent))),
+            closingWhenDone(reportingLostLeader(request, warningOfPassing(request, incoming, reply))),
             rules.headers,
             true,
             admission,
@@ -193,32 +183,10 @@ export function createDispatcher(
 
   /** Disables keep-alive during shutdown. */
   function closingWhenDone(reply: Reply): Reply {
-    return lifetime.waits.isClosing ? { ...reply, closes: true, stamp: undefined } : reply;
+    return lifetime.waits.isClosing ? { ...reply, closes: true } : reply;
   }
 
-  function count(hits: CacheHits): void {
-    const { times, tookMs, url } = hits;
-    const target = parseTarget(url);
-    const match = target && router.match(target.path);
-    if (target === undefined || match === undefined || match === 'add-slash') return;
-    countCacheHits?.(match, target, hits);
-    for (const { rawHeaders, bodyBytes, times: byAddress } of hits.clients) {
-      const incoming = { method: 'GET', url, rawHeaders, socket: {}, body: NO_BYTES };
-      const request = new HttpRequest(incoming, SENT, target, match.path, context);
-      if (lookups !== undefined) countLookup(lookups, request, match, byAddress);
-      for (const [peer, count] of byAddress)
-        callerTable?.count(request.token(), plainAddress(peer), count, count * bodyBytes);
-    }
-    const timer = requestTimer('GET', match);
-    const counters = countersOf(match, 'GET');
-    for (let i = 0; i < times; i++) {
-      timer?.add(tookMs / times);
-      counters?.calls.add();
-      counters?.successes.add();
-    }
-  }
-
-  return { dispatch: (incoming, response) => dispatch(incoming, response, callerTable), count };
+  return { dispatch: (incoming, response) => dispatch(incoming, response, callerTable) };
 }
 
 /** @throws QuerySyntaxError */

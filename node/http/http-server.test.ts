@@ -470,3 +470,26 @@ test.each([
   expect(await put({ Origin: server.url })).toBe(200);
   expect(await put({ Host: 'consul.example' })).toBe(200);
 });
+
+test('executes pipelined requests in order', async () => {
+  const server = await start();
+  const asked: string[] = [];
+  const written = Promise.withResolvers<boolean>();
+  server.backend.stub('KVS.Apply', () => {
+    asked.push('write');
+    return written.promise;
+  });
+  server.backend.stub('KVS.Get', () => {
+    asked.push('read');
+    return undefined;
+  });
+  const { hostname, port } = new URL(server.url);
+  const socket = connect({ host: hostname, port: Number(port) });
+  const write = 'PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx';
+  socket.write(`${write}GET /v1/kv/a HTTP/1.1\r\nHost: a\r\n\r\n`);
+  await eventually(() => asked.length > 0, 'the write');
+  expect(asked).toEqual(['write']);
+  written.resolve(true);
+  await eventually(() => asked.length > 1, 'the read');
+  socket.destroy();
+});

@@ -8,10 +8,9 @@ import { limitReporter } from '../rpc/listener.ts';
 import { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { createDispatcher, type Dispatcher } from './dispatch.ts';
 import { acceptGateways } from './gateways.ts';
-import { type Listeners, type ListenersOptions, openListeners } from './listeners.ts';
+import { openListeners } from './listeners.ts';
 import type { HttpServer, HttpServerOptions } from './options.ts';
 import { ROUTER } from './routes/table.ts';
-import { openWorkerListeners } from './workers/workers.ts';
 
 export type { HttpServer, HttpServerOptions } from './options.ts';
 
@@ -29,7 +28,7 @@ const LIMIT_REFUSALS = defineMetric(
  * @throws Error `listen tcp 127.0.0.1:8500: bind: address already in use`, the system's error as its cause
  */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { config, dependencies, listen, cacheValidity, threads = 0, tls = () => undefined } = options;
+  const { config, dependencies, listen, tls = () => undefined } = options;
   const { clock } = dependencies.env;
   const lifetime = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(dependencies.env) };
   if (dependencies.metrics !== undefined) lifetime.cache.reportTo(dependencies.metrics);
@@ -37,7 +36,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const dispatch: Dispatcher['dispatch'] = (incoming, response) => dispatcher.dispatch(incoming, response);
   const gateways = acceptGateways(dispatch, clock, dependencies.log);
   const refusals = dependencies.metrics?.counter(LIMIT_REFUSALS);
-  const listening: ListenersOptions = {
+  const listeners = await openListeners({
     listen,
     settings: config,
     clock,
@@ -45,19 +44,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     dispatch,
     openGateway: (socket, firstBytes) => gateways.open(socket, firstBytes),
     onLimit: limitReporter(CONNECTION_LIMIT_SETTING, dependencies.log, clock, () => refusals?.add()),
-  };
-  const listeners: Listeners = await (threads > 0
-    ? openWorkerListeners(
-        {
-          ...listening,
-          cacheValidity,
-          countsLookups: dependencies.lookups !== undefined,
-          served: (requests) => dispatcher.count(requests),
-        },
-        threads,
-        dependencies.log,
-      )
-    : openListeners(listening));
+  });
   const { addresses } = listeners;
   dependencies.log.debug('HTTP API is listening', { addresses: addresses.map(({ url }) => url).join(',') });
 
@@ -66,7 +53,6 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     lifetime.cache.close();
     const closed = [listeners.close(graceMs), gateways.leave()];
     lifetime.waits.abortAll();
-    cacheValidity?.invalidateAll();
     const drop = clock.setTimer(graceMs, () => gateways.destroyAll());
     await Promise.all(closed);
     drop.cancel();
@@ -75,7 +61,6 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     addresses,
     configure(next) {
       dispatcher = createDispatcher(ROUTER, dependencies, next, lifetime);
-      cacheValidity?.invalidateAll();
     },
     setMaxConnectionsPerClient: (limit) => listeners.setMaxConnectionsPerClient(limit),
     close(graceMs = DEFAULT_GRACE_MS) {

@@ -3,12 +3,10 @@
 import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
 import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
 import { holdBody, releaseBody, sharedBody } from '../../shared/node/response-bodies.ts';
-import { MAX_BODY_BYTES } from '../../shared/wire/frames.ts';
 import { ChunkedBody, discardBody, RELAYED_BYTES } from '../rpc/chunked-body.ts';
 import { acceptsGzip } from './compression.ts';
 import { type Reply, textReply } from './reply.ts';
 import type { HttpRequest } from './request.ts';
-import { THREAD_WINDOW_BYTES } from './workers/port-stream.ts';
 
 /** The state and buffers of zlib while a body is compressed in chunks. */
 const GZIP_BYTES = 512 * 1024;
@@ -36,19 +34,15 @@ export function withinMemory(
   const owner = body instanceof ChunkedBody ? body.retained : body;
   const gzipBytes = isChunked && acceptsGzip(request.header('accept-encoding')) ? GZIP_BYTES : 0;
   const ownBytes = owner instanceof Uint8Array ? owner.length : owner.bytes + gzipBytes;
-  // A worker thread receives a window of a longer body for each reader.
-  const isWindowed = request.isFromThread && (isChunked || ownBytes > MAX_BODY_BYTES);
-  const windowBytes = isWindowed ? THREAD_WINDOW_BYTES : 0;
-  const bytes = windowBytes + (responseMemory.isHeld(owner) ? 0 : ownBytes);
+  const bytes = responseMemory.isHeld(owner) ? 0 : ownBytes;
   // A gateway's connection has its own bound, and the gateway lets its clients take turns.
   if (bytes > 0 && request.mayWait && !request.isFromGateway && !responseMemory.admits(bytes)) {
     discardBody(body);
     return inTurn(request, readAgain, bytes);
   }
-  responseMemory.add(windowBytes);
   if (body instanceof Uint8Array) holdBody(body);
   else responseMemory.hold(owner, ownBytes);
-  request.onClose(releaser(owner, windowBytes));
+  request.onClose(releaser(owner));
   return body === given ? reply : { ...reply, body };
 }
 
@@ -70,9 +64,8 @@ export function inTurn(
 }
 
 /** A separate function, so that the listener does not retain the chunks that have been sent. */
-function releaser(owner: object, windowBytes: number): () => void {
+function releaser(owner: object): () => void {
   return () => {
-    responseMemory.add(-windowBytes);
     if (owner instanceof Uint8Array) releaseBody(owner);
     else responseMemory.release(owner);
   };

@@ -19,7 +19,7 @@ import { rejectMalformedRequest } from '../../shared/node/http1/malformed-reques
 import { admitting, closeAccount } from '../../shared/node/request-admission.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { createServer } from '../lib/builtin-http.ts';
-import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';
+import { ConnectionLimit } from '../rpc/listener.ts';
 import { isWireUpgrade } from './gateways.ts';
 import { enableFastPath } from './http1-exchange.ts';
 import { enableHttps, type Http2Sessions } from './https.ts';
@@ -43,8 +43,6 @@ export interface ListenersOptions {
   readonly openGateway: (socket: Duplex & PeerAddress, firstBytes: Buffer) => void;
   /** Called for each connection or held request that is refused at the per-address limit. */
   readonly onLimit: (address: string) => void;
-  /** The shared connection counter, if several threads listen on the same addresses. */
-  readonly sharing?: { readonly count: CountConnections };
 }
 
 export interface Listeners {
@@ -67,8 +65,8 @@ const TOO_MANY_HELD = `Too many held requests from this address. Raise ${CONNECT
  * @throws Error `listen tcp 127.0.0.1:8500: bind: address already in use`, the system's error as its cause
  */
 export async function openListeners(options: ListenersOptions): Promise<Listeners> {
-  const { clock, listen, openGateway, settings, sharing, tls } = options;
-  const connections = new ConnectionLimit(settings.maxConnectionsPerClient, sharing?.count);
+  const { clock, listen, openGateway, settings, tls } = options;
+  const connections = new ConnectionLimit(settings.maxConnectionsPerClient);
   const refused = refusedConnections(tls, clock);
   const dispatch: ListenersOptions['dispatch'] = (incoming, response) => {
     if (!incoming.url?.startsWith(HOLD_PREFIX)) return options.dispatch(incoming, response);
@@ -121,7 +119,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     server.on('clientError', rejectMalformedRequest);
     return server;
   });
-  const addresses = await bindAll(servers, listen, sharing !== undefined);
+  const addresses = await bindAll(servers, listen);
   return {
     addresses,
     setMaxConnectionsPerClient(limit) {
@@ -144,10 +142,9 @@ const SERVER_OPTIONS = {
 async function bindAll(
   servers: readonly Server[],
   wanted: readonly ListenAddress[],
-  reusePort: boolean,
 ): Promise<BoundAddress[]> {
   const results = await Promise.allSettled(
-    servers.map((server, i) => bind(server, wanted[i] ?? { host: '', port: 0 }, reusePort)),
+    servers.map((server, i) => bind(server, wanted[i] ?? { host: '', port: 0 })),
   );
   const failed = results.find((result) => result.status === 'rejected');
   if (failed === undefined)
@@ -156,7 +153,7 @@ async function bindAll(
   throw failed.reason;
 }
 
-function bind(server: Server, wanted: ListenAddress, reusePort: boolean): Promise<BoundAddress> {
+function bind(server: Server, wanted: ListenAddress): Promise<BoundAddress> {
   return new Promise((resolve, reject) => {
     server.once('error', (error) => reject(bindError(wanted, error)));
     server.once('listening', () => {
@@ -165,7 +162,7 @@ function bind(server: Server, wanted: ListenAddress, reusePort: boolean): Promis
       resolve(boundAddress(server.address(), wanted));
     });
     if ('path' in wanted) listenAtPath(server, wanted.path, wanted.rights);
-    else bindTcp(server, { ...wanted, reusePort });
+    else bindTcp(server, wanted);
   });
 }
 

@@ -1,13 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { CacheValidity } from '../cache/cache-validity.ts';
-import { canSharePorts } from '../threads.ts';
 import { send, startTestServer } from './testing/test-server.ts';
 
-async function start(listener = {}) {
+async function start() {
   const lookups = new LookupCounter(simulatedEnv(1).clock);
-  const server = await startTestServer({}, { lookups }, listener);
+  const server = await startTestServer({}, { lookups });
   onTestFinished(() => server.server.close());
   server.backend.stub('Health.ServiceNodes', (_, { minIndex, signal }) =>
     minIndex > 0
@@ -55,17 +53,6 @@ test('a blocking query is a watcher until its client leaves', async () => {
   client.abort();
   await expect(blocked).rejects.toThrow();
   await expect.poll(counted).toEqual(['service web 127.0.0.1 1 0']);
-});
-
-test.runIf(canSharePorts)("hits in a worker thread's cache are counted", async () => {
-  const cacheValidity = new CacheValidity();
-  const { counted, get, server } = await start({ threads: 1, cacheValidity });
-  server.backend.stamp = cacheValidity.stamp(cacheValidity.allocate() ?? 0);
-  cacheValidity.renewLease(() => 1e6);
-  let sent = 0;
-  for (; sent < server.backend.calls.length + 5; sent++)
-    await get('health/service/web', { 'X-Consul-Token': 't' });
-  await expect.poll(counted).toEqual([`service web 127.0.0.1 t ${sent} 0`]);
 });
 
 test('gateways are noted when they list the pool, and other clients are not', async () => {

@@ -3,13 +3,11 @@
 import { LOOKUP_HEADER, RELAYED } from '../../shared/consumers/header.ts';
 import { type Client, nameIn } from '../../shared/consumers/lookup.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
-import { plainAddress } from '../../shared/formats/ip.ts';
 import { MAX_FIELD_LENGTH, MAX_REPORTED } from '../../shared/model/consumers.ts';
 import type { HttpRequest } from './request.ts';
 import type { Route } from './router.ts';
 
 /**
- * @param cacheHits how often a worker thread has served the request from its cache, by address
  * @returns for a blocking query, the function to call when it ends
  * @throws QuerySyntaxError
  */
@@ -17,7 +15,6 @@ export function countLookup(
   counter: LookupCounter,
   request: HttpRequest,
   { lookup, path }: Route,
-  cacheHits?: ReadonlyMap<string, number>,
 ): (() => void) | undefined {
   if (lookup?.looksUp === undefined || request.method !== 'GET' || request.isFromGateway) return undefined;
   const endsInName = lookup.route.length === path.length + '*'.length;
@@ -25,12 +22,9 @@ export function countLookup(
   const mark = request.header(LOOKUP_HEADER);
   if (name === '' || (mark !== undefined && mark !== RELAYED)) return undefined;
   const subject = { kind: lookup.looksUp, name, datacenter: request.datacenter() };
-  if (cacheHits !== undefined)
-    for (const [peer, times] of cacheHits)
-      counter.add(subject, clientOf(request, mark, plainAddress(peer)), times);
-  else if (request.query.has('index') && Number(request.query.text('index')) > 0)
+  if (request.query.has('index') && Number(request.query.text('index')) > 0)
     return counter.watch(subject, clientOf(request, mark));
-  else counter.count(subject, clientOf(request, mark));
+  counter.count(subject, clientOf(request, mark));
   return undefined;
 }
 
@@ -44,8 +38,8 @@ export function noteGateway(counter: LookupCounter, request: HttpRequest, name: 
     counter.gateways.add(name?.slice(0, MAX_FIELD_LENGTH) ?? request.remoteAddress);
 }
 
-/** @param peer '' for a Unix socket */
-function clientOf(request: HttpRequest, mark: string | undefined, peer = request.remoteAddress): Client {
-  const address = mark === RELAYED ? '' : peer || '127.0.0.1';
+function clientOf(request: HttpRequest, mark: string | undefined): Client {
+  // A Unix socket has no address.
+  const address = mark === RELAYED ? '' : request.remoteAddress || '127.0.0.1';
   return { protocol: 'http', address, token: request.token() };
 }

@@ -116,15 +116,12 @@ export class WireResponse implements Outgoing, StreamListener {
   writableFinished = false;
   readonly #stream: Stream;
   readonly #isHead: boolean;
-  /** Whether connection-level headers reach the client, as they do through a worker thread. */
-  readonly isForClient: boolean;
   #status = 0;
   #headers = NO_HEADERS;
   #onClose: readonly (() => void)[] = [];
 
-  constructor(stream: Stream, method: string, isForClient = false) {
+  constructor(stream: Stream, method: string) {
     this.#stream = stream;
-    this.isForClient = isForClient;
     this.#isHead = method === 'HEAD';
     stream.listener = this;
   }

@@ -7,7 +7,6 @@ import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
-import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import type { Backend } from '../rpc/backend.ts';
@@ -66,10 +65,6 @@ export interface HttpServerOptions {
   readonly config: HttpConfig;
   /** The TLS options for new HTTPS connections. */
   readonly tls?: () => TlsOptions | undefined;
-  /** Number of HTTP worker threads. With 0, the default, the main thread handles connections. */
-  readonly threads?: number;
-  /** Invalidates the workers' response caches. Undefined disables caching. */
-  readonly cacheValidity?: CacheValidity | undefined;
 }
 
 /** A bound address: `host:port`, or the socket's path. */

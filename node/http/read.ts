@@ -79,12 +79,7 @@ export function serveRead<Args, Result>(
   return orStale(parsed.options, style, (options) =>
     isTranslated ? readWanJson(backend, endpoint, args, options) : backend.readJson(endpoint, args, options),
   ).then((reply) => {
-    const rendered = render(reply, successHeaders(reply.meta, parsed, style));
-    return withinMemory(
-      request,
-      reply.stamp === undefined ? rendered : { ...rendered, stamp: reply.stamp },
-      again,
-    );
+    return withinMemory(request, render(reply, successHeaders(reply.meta, parsed, style)), again);
   }, failed);
 }
 

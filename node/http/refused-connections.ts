@@ -13,7 +13,7 @@ import {
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 
-/** Refused connections that stay open for their request and response, per thread. */
+/** Refused connections that stay open for their request and response. */
 export const MAX_LINGERING = 256;
 /** From accepting a refused connection to closing it, whatever its client does. */
 export const LINGER_MS = 3000;

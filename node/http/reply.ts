@@ -20,8 +20,6 @@ export interface Reply {
   readonly error?: ConsulError;
   /** Close the connection after this response. */
   readonly closes?: boolean;
-  /** Encoded validity conditions under which a worker thread may cache this response. */
-  readonly stamp?: string | undefined;
 }
 
 /** A streamed response of unknown length, such as the log stream. Headers are flushed immediately. */

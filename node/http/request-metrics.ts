@@ -12,13 +12,8 @@ import {
   type Sample,
 } from '../lib/metric-definitions.ts';
 import type { Metrics } from '../lib/metrics.ts';
-import { catalogServiceNodes, healthServiceNodes } from '../rpc/endpoints.ts';
-import { type ServiceQuery, serviceQueryCounter } from '../rpc/service-query-metrics.ts';
-import { QueryString } from './query-string.ts';
 import type { Reply, StreamReply } from './reply.ts';
 import type { Route } from './router.ts';
-import type { RequestTarget } from './url-path.ts';
-import type { CacheHits } from './workers/messages.ts';
 
 const counted = (path: string, name: string) => {
   const counter = (kind: string, help: string) =>
@@ -87,30 +82,6 @@ export function apiCounters(
 export function countOutcome(counters: ApiCounters, { status }: Reply | StreamReply): void {
   if (status < 400) counters.successes.add();
   else if (status >= 500) counters.failures.add();
-}
-
-const SERVICE_ROUTES = new Map<string, readonly [endpoint: string, kind: ServiceQuery['kind']]>([
-  [SERVICE_PATH, [catalogServiceNodes.name, 'service']],
-  ['/v1/catalog/connect/', [catalogServiceNodes.name, 'connect']],
-  ['/v1/health/service/', [healthServiceNodes.name, 'service']],
-  ['/v1/health/connect/', [healthServiceNodes.name, 'connect']],
-  ['/v1/health/ingress/', [healthServiceNodes.name, 'ingress']],
-]);
-
-/** Counts the service queries that a worker thread answered in the server's place. */
-export function cacheHitCounter(
-  metrics: Metrics,
-): (match: Route, target: RequestTarget, hits: CacheHits) => void {
-  const count = serviceQueryCounter(metrics);
-  return (match, { path, rawQuery }, { emptyTimes, times }) => {
-    const found = SERVICE_ROUTES.get(match.path);
-    if (found === undefined) return;
-    const [endpoint, kind] = found;
-    const tags = kind === 'service' ? new QueryString(rawQuery).all('tag') : [];
-    const query: ServiceQuery = { kind, service: path.slice(match.path.length), tags };
-    if (emptyTimes > 0) count(endpoint, query, true, emptyTimes);
-    if (times > emptyTimes) count(endpoint, query, false, times - emptyTimes);
-  };
 }
 
 const TIME = defineMetric(

@@ -13,7 +13,7 @@ import {
   disconnectSignal,
 } from './blocking-query-tracker.ts';
 import { bodyChunks, drain, dropRest, holdBody, readBody } from './body.ts';
-import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
+import { findHeader, type Incoming, type Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { EMPTY_QUERY, QueryString } from './query-string.ts';
 import { tooLarge } from './reply.ts';
@@ -91,10 +91,6 @@ export class HttpRequest implements Requester {
 
   get isFromGateway(): boolean {
     return 'isGateway' in this.#incoming.socket;
-  }
-
-  get isFromThread(): boolean {
-    return this.#response instanceof WireResponse && this.#response.isForClient;
   }
 
   /** Calls the listener when the response has been sent or abandoned. */

@@ -14,9 +14,6 @@ import type { Reply, StreamReply, StreamSink } from './reply.ts';
 /** Bodies up to this go out in one string together with the header, which saves a gather write. */
 const INLINE_BELOW_BYTES = 4096;
 
-/** Passes the cache validity conditions to the worker thread that writes the response. */
-export const VALIDITY_HEADER = 'X-Proconsul-Validity';
-
 const NO_BYTES = new Uint8Array(0);
 
 interface ByteCount {
@@ -71,7 +68,7 @@ function write(
   }
   const headers = [...reply.headers, ...extra];
   const isDirect = !(response instanceof WireResponse);
-  if (reply.closes === true && (isDirect || response.isForClient)) headers.push('Connection', 'close');
+  if (reply.closes === true && isDirect) headers.push('Connection', 'close');
   if (body instanceof ChunkedBody) {
     response.writeHead(reply.status, headers);
     void writeAll(response, chunksOf(body), chunked);
@@ -79,14 +76,11 @@ function write(
   }
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
   if (isDirect) writeResponse(response, reply.status, headers, body, length);
-  else if (known !== undefined && !response.isForClient && reply.status === 200 && typeof body !== 'string') {
+  else if (known !== undefined && reply.status === 200 && typeof body !== 'string') {
     const digest = digestOf(headers, body);
     if (digest === known) response.respond(304, [], NO_BYTES, 0);
     else response.respond(200, [...headers, DIGEST_HEADER, digest], body, length);
-  } else {
-    if (reply.stamp !== undefined && response.isForClient) headers.push(VALIDITY_HEADER, reply.stamp);
-    response.respond(reply.status, headers, body, length);
-  }
+  } else response.respond(reply.status, headers, body, length);
 }
 
 /** Memoized by the identity of the body, which the read cache shares among requests. */
@@ -194,7 +188,7 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
 }
 
 /** For the streams of logs and metrics, which skip what their reader misses. A person may be paging through one. */
-export function allowPauses(response: Outgoing): void {
+function allowPauses(response: Outgoing): void {
   if (response instanceof Http2Response) response.mayStall = true;
   else if (response.socket) response.once('close', allowStalls(response.socket));
 }

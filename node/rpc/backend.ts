@@ -68,8 +68,6 @@ export interface JsonReply {
   readonly body: JsonBody;
   /** The value is null, `[]` or `{}`. */
   readonly isEmpty: boolean;
-  /** Worker threads may serve this response from cache while the stamp is valid; see `CacheValidity`. */
-  readonly stamp?: string | undefined;
 }
 
 /** Failures are `ConsulError`s. For a write, their `applied` field indicates whether a retry is safe. */
@@ -97,16 +95,6 @@ export interface Backend {
     args: Args,
     token: string,
   ): MaybePromise<ReadReply<Result> | undefined>;
-
-  /**
-   * Like `readLocal`, for a worker thread, which may cache the value while its validity stamp holds. Servers
-   * only.
-   */
-  readShared?<Args, Result>(
-    endpoint: ReadEndpoint<Args, Result>,
-    args: Args,
-    token: string,
-  ): Promise<JsonReply | undefined>;
 
   /** The milliseconds since this server's last leader contact, while it knows no leader. Servers only. */
   leaderlessMs?(): number | undefined;

@@ -161,11 +161,10 @@ export function limitReporter(
 export class ConnectionLimit {
   /** 0 and below: no limit. */
   limit: number;
-  readonly #count: CountConnections;
+  readonly #counts = new Map<string, number>();
 
-  constructor(limit: number, count: CountConnections = localCounter()) {
+  constructor(limit: number) {
     this.limit = limit;
-    this.#count = count;
   }
 
   /**
@@ -194,17 +193,12 @@ export class ConnectionLimit {
     response.once('close', () => this.#count(`held ${address}`, -1));
     return this.limit <= 0 || held <= this.limit;
   }
-}
 
-/** Adjusts an address's connection count and returns the new value. */
-export type CountConnections = (address: string, change: 1 | 0 | -1) => number;
-
-function localCounter(): CountConnections {
-  const counts = new Map<string, number>();
-  return (address, change) => {
-    const open = (counts.get(address) ?? 0) + change;
-    if (open === 0) counts.delete(address);
-    else counts.set(address, open);
+  /** Adjusts an address's connection count and returns the new value. */
+  #count(address: string, change: 1 | 0 | -1): number {
+    const open = (this.#counts.get(address) ?? 0) + change;
+    if (open === 0) this.#counts.delete(address);
+    else this.#counts.set(address, open);
     return open;
-  };
+  }
 }

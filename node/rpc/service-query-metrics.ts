@@ -11,10 +11,10 @@ import {
   healthServiceNodes,
 } from './endpoints.ts';
 
-export type ServiceQuery = Pick<HealthServiceArgs, 'kind' | 'service' | 'tags'>;
+type ServiceQuery = Pick<HealthServiceArgs, 'kind' | 'service' | 'tags'>;
 
 /** Counts successful reads. Ignores endpoints that do not list a service's instances. */
-export type CountServiceQuery = (endpoint: string, args: unknown, isEmpty: boolean, times?: number) => void;
+export type CountServiceQuery = (endpoint: string, args: unknown, isEmpty: boolean) => void;
 
 function defineQueries(api: 'catalog' | 'health', kind: ServiceQuery['kind']) {
   const family = (name: string, what: string, ...labels: string[]) =>
@@ -60,17 +60,17 @@ export function serviceQueryCounter(metrics: Metrics): CountServiceQuery {
     [healthServiceNodes.name, health],
     [healthServiceChanges.name, health],
   ]);
-  return (endpoint, args, isEmpty, times = 1) => {
+  return (endpoint, args, isEmpty) => {
     const kinds = byEndpoint.get(endpoint);
     if (kinds === undefined) return;
     // The endpoint's name fixes the type of its arguments.
     const { kind, service, tags } = args as ServiceQuery;
     const counters = kinds.get(kind);
     if (counters === undefined) return;
-    counters.query.add(times, service);
-    if (isEmpty) counters.notFound.add(times, service);
-    if (tags.length === 1) counters.tag.add(times, service, tags[0]);
-    if (tags.length > 0) counters.tags.add(times, service, tags.toSorted().join(','));
+    counters.query.add(1, service);
+    if (isEmpty) counters.notFound.add(1, service);
+    if (tags.length === 1) counters.tag.add(1, service, tags[0]);
+    if (tags.length > 0) counters.tags.add(1, service, tags.toSorted().join(','));
   };
 }
 

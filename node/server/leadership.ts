@@ -1,15 +1,12 @@
 /** Tracks the current leader and lets callers wait for leadership changes. */
 
 import { BurstPacer } from '../../shared/async/burst-pacer.ts';
-import { type Env, repeat, type Timer, until } from '../../shared/env.ts';
+import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { RaftEvent, RaftNode } from '../raft/types.ts';
 
 /** How long the last-contact time is cached, to avoid computing the Raft status for every stale read. */
 const CONTACT_CACHE_MS = 10;
-/** How often the last contact is published to worker threads. */
-const CONTACT_PUBLISH_MS = 100;
 /** Below the second within which gateways expect a server to refuse a revoked token. */
 const CATCH_UP_MS = 750;
 /** Thousands of requests wait for an election. Resuming them at once would keep the new leader from sending heartbeats. */
@@ -32,7 +29,6 @@ export interface LastContact {
 export class Leadership {
   readonly #raft: RaftNode;
   readonly #env: Env;
-  readonly #validity: CacheValidity | undefined;
   #isLeader = false;
   #isReady = false;
   #isFit = true;
@@ -42,14 +38,10 @@ export class Leadership {
   readonly #waiters = new Set<() => void>();
   readonly #pacer = new BurstPacer(RESUMED_PER_TURN);
   #isClosed = false;
-  readonly #publishTimer: Timer | undefined;
 
-  /** @param validity receives the lease whenever it is checked, and the last contact periodically */
-  constructor(raft: RaftNode, env: Env, validity?: CacheValidity) {
-    this.#validity = validity;
+  constructor(raft: RaftNode, env: Env) {
     this.#raft = raft;
     this.#env = env;
-    this.#publishTimer = validity && repeat(env.clock, CONTACT_PUBLISH_MS, () => this.contact());
   }
 
   get isLeader(): boolean {
@@ -68,7 +60,6 @@ export class Leadership {
   setFit(isFit: boolean): void {
     this.#isFit = isFit;
     this.#contactAtMs = Number.NEGATIVE_INFINITY;
-    if (!isFit) this.#validity?.invalidateAll();
     this.#wake();
   }
 
@@ -86,7 +77,6 @@ export class Leadership {
     const wasLeader = this.#isLeader;
     this.#isLeader = event.role === 'leader';
     if (!this.#isLeader) this.#isReady = false;
-    if (!this.#isReady) this.#validity?.revokeLease();
     this.#leaderAddress = event.leader?.address ?? '';
     this.#contactAtMs = Number.NEGATIVE_INFINITY;
     this.#wake();
@@ -109,8 +99,7 @@ export class Leadership {
   /** Whether the leader lease allows serving reads locally. */
   canReadUnderLease(): boolean {
     if (!this.#isReady || !this.#isFit) return false;
-    const leftMs = () => this.#raft.leaseLeftMs();
-    return (this.#validity?.renewLease(leftMs) ?? leftMs()) > 0;
+    return this.#raft.leaseLeftMs() > 0;
   }
 
   /**
@@ -128,10 +117,7 @@ export class Leadership {
 
   contact(): LastContact {
     if (!this.#isFit) return { ms: undefined, knownLeader: false };
-    if (this.#isReady) {
-      this.#validity?.setLastContact(0);
-      return { ms: 0, knownLeader: true };
-    }
+    if (this.#isReady) return { ms: 0, knownLeader: true };
     const nowMs = this.#env.clock.monotonicMs();
     const ageMs = nowMs - this.#contactAtMs;
     if (ageMs <= CONTACT_CACHE_MS) {
@@ -142,7 +128,6 @@ export class Leadership {
     const ms = status.stateAgeMs;
     this.#contact = { ms, knownLeader: status.leader !== undefined };
     this.#contactAtMs = nowMs;
-    if (ms !== undefined) this.#validity?.setLastContact(ms);
     return this.#contact;
   }
 
@@ -160,7 +145,6 @@ export class Leadership {
   /** Rejects all waiters. */
   close(): void {
     this.#isClosed = true;
-    this.#publishTimer?.cancel();
     this.#wake();
   }
 

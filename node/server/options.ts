@@ -7,7 +7,6 @@ import type { BackupReport } from '../../shared/model/backup-report.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
-import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import type { Metrics } from '../lib/metrics.ts';
@@ -47,8 +46,6 @@ export interface ServerOptions extends Config {
   readonly metrics: Metrics;
   /** Shared with the agent's HTTP and DNS servers. */
   readonly callerTable?: CallerTable;
-  /** Shared memory through which worker threads validate their cached responses. */
-  readonly cacheValidity?: CacheValidity | undefined;
   /** Called once when Raft's storage or an invariant failed; the process must stop. */
   readonly onFatal: (error: Error) => void;
   /** Authentication on the RPC port. Without it, all peers are trusted. */

@@ -42,7 +42,6 @@ export function createRaftNode(
       await config.cluster?.recover(survivors, former);
       onRecovered();
     },
-    onHandOver: () => server.cacheValidity?.revokeLease(),
   };
   return platform?.createRaft(options) ?? new RaftDriver(options);
 }

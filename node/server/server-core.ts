@@ -22,7 +22,7 @@ import { Store } from '../state/store.ts';
 import { topic } from '../state/topics.ts';
 import { Guard } from './access/guard.ts';
 import { type LeaderTokensOptions, resolveAtLeader } from './access/leader-tokens.ts';
-import { PERMISSION_TOPICS, StoredTokens } from './access/stored-tokens.ts';
+import { StoredTokens } from './access/stored-tokens.ts';
 import { aclOperations } from './acl-operations.ts';
 import { createAclRouter } from './acl-routing.ts';
 import { signAgent } from './agent-certificates.ts';
@@ -99,7 +99,7 @@ export class ServerCore {
     this.metrics = metrics;
     registerLeaderMetrics(options.metrics);
     const scheduler = options.callerTable?.scheduler;
-    const readCache = new ReadCache(store, env, undefined, options.cacheValidity, scheduler);
+    const readCache = new ReadCache(store, env, undefined, scheduler);
     this.#readCache = readCache;
     this.#replicas = createReplicas(options, store, pool, () => this.raft);
     const { checkpoints, clockGuard, ownReport } = this.#replicas;
@@ -107,7 +107,7 @@ export class ServerCore {
       createStateMachine(store, { clock: env.clock, log: options.log, metrics, checkpoints }),
     );
     this.raft = raft;
-    const leadership = new Leadership(raft, env, options.cacheValidity);
+    const leadership = new Leadership(raft, env);
     this.leadership = leadership;
     const datacenters = new Datacenters(datacenter, lan, wan, env);
     this.datacenters = datacenters;
@@ -150,17 +150,13 @@ export class ServerCore {
     this.#guard = guard;
     const aclRouter = createAclRouter(options, () => store.tables);
     const shared = { routing, leadership, raft, env, metrics, guard, aclRouter };
-    const { cacheValidity } = options;
-    const isShared = cacheValidity !== undefined;
     this.reads = new ReadPath({
       ...shared,
       readCache,
       handlers: this.#readHandlers,
       liveReads,
-      isShared,
       scheduler,
     });
-    if (isShared) store.watches.watch(PERMISSION_TOPICS, () => cacheValidity.invalidateAll());
     const quota = new StorageQuota({
       ...options,
       store,

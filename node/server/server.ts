@@ -122,9 +122,7 @@ class RunningServer implements Server {
     try {
       this.#count('read', endpoint.name);
       const { reads } = this.#core();
-      // Worker threads may cache a reply of the fast path, and their hits would escape the limits.
-      const mayEscape = this.#limits.mode !== 'disabled' && this.#options.cacheValidity !== undefined;
-      const cached = mayEscape ? undefined : reads.fast(endpoint.name, args, options);
+      const cached = reads.fast(endpoint.name, args, options);
       if (cached instanceof Promise) return cached.then((known) => known.leaderJson(options.pretty));
       if (cached !== undefined) return cached.leaderJson(options.pretty);
       const request = requestOf('json', endpoint.name, args, options, options.pretty);
@@ -144,14 +142,6 @@ class RunningServer implements Server {
     const reply = this.#lifecycle.core?.reads.local(endpoint.name, args, token);
     // The endpoint's name fixes the type of its result.
     return reply as ReadReply<Result> | undefined;
-  }
-
-  async readShared<Args, Result>(
-    endpoint: ReadEndpoint<Args, Result>,
-    args: Args,
-    token: string,
-  ): Promise<JsonReply | undefined> {
-    return this.#lifecycle.core?.reads.shared(endpoint.name, args, token);
   }
 
   leaderlessMs(): number | undefined {
@@ -181,7 +171,6 @@ class RunningServer implements Server {
     if (JSON.stringify(requestLimits) === JSON.stringify(this.#limits)) return;
     this.#limits = requestLimits;
     this.#count = createRequestLimits({ ...this.#options, requestLimits, isLeader: () => this.isLeader() });
-    this.#options.cacheValidity?.invalidateAll();
   }
 
   async saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot> {

@@ -1,6 +1,6 @@
 /** The result of a state store query: a value, its blocking-query index and the topics that invalidate it. */
 
-import { type TableName, tableIndex, tableTopics } from './table-indexes.ts';
+import { type TableName, tableIndex } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import type { Topic } from './topics.ts';
 
@@ -13,8 +13,6 @@ export interface QueryResult<T> {
   readonly topics: readonly Topic[];
   /** Topics that invalidate the value (for example its order) without raising the index or waking queries. */
   readonly unwatched?: readonly Topic[];
-  /** The only topics besides `topics` that can raise the index. Undefined if any change can. */
-  readonly indexTopics?: readonly Topic[];
   /** Whether ACL filtering removed any items. */
   readonly isFiltered?: boolean;
   /** Approximate retained size of the value, used to bound caches. */
@@ -33,7 +31,6 @@ export function resultFrom<T>(
     value,
     indexOf: (now) => tableIndex(now, ...names),
     topics,
-    indexTopics: tableTopics(...names),
     ...weight,
   };
 }

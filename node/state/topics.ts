@@ -32,8 +32,6 @@ export const topic = {
   migration: 'migration',
   /** Any placement of a floating service. */
   floating: 'floating',
-  /** Tombstones were reaped. */
-  reaped: 'reaped',
   /** KV versions changed without a write to their key: by eviction, purge or configuration. */
   kvVersions: 'kv-versions',
   /** Previous values changed without a write to their object: by expiry, eviction, purge or configuration. */

@@ -9,7 +9,7 @@ export function countAcceptedConnection(): void {
   accepted++;
 }
 
-/** @returns a function that tells whether this thread has accepted a connection since its last call */
+/** @returns a function that tells whether this process has accepted a connection since its last call */
 export function watchAcceptedConnections(): () => boolean {
   let seen = accepted;
   return () => {

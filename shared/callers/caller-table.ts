@@ -63,7 +63,7 @@ export class CallerTable {
     return this.#found;
   }
 
-  /** Counts requests that were not admitted here, such as those that another thread has served. */
+  /** Counts requests that were not admitted here, such as those that were refused or dropped. */
   count(token: string, address: string, requests: number, bytes: number, delayed = 0): void {
     const caller = this.of(token, address);
     caller.requests += requests;

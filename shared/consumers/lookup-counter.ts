@@ -1,4 +1,4 @@
-/** Counts the lookups that enter an agent, a gateway or one of their threads. */
+/** Counts the lookups that enter an agent or a gateway. */
 
 import { makeRoom } from '../collections/steady-table.ts';
 import { textHash } from '../collections/text-hash.ts';
@@ -58,7 +58,7 @@ export class LookupCounter {
     this.#timer ??= this.#flushLater();
   }
 
-  /** Counts lookups at once, such as those that another thread has served. */
+  /** Counts lookups at once, without batching. */
   add(subject: Subject, client: Client, times: number, nowMs = this.#clock.monotonicMs()): Tally {
     const last = this.#last.get(hashOf(subject, client));
     const tally = last !== undefined && isSame(last, subject, client) ? last : this.#find(subject, client);

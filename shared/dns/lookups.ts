@@ -1,6 +1,6 @@
 /** The DNS resolver's interface to the catalog. Agents implement it directly, gateways over HTTP. */
 
-import { catchMaybe, type MaybePromise } from '../async/maybe-promise.ts';
+import type { MaybePromise } from '../async/maybe-promise.ts';
 import type { HealthEntry, Node } from '../model/catalog.ts';
 
 export interface ServiceLookup {
@@ -18,22 +18,6 @@ export interface PreparedQueryAnswer {
   readonly nodes: readonly HealthEntry[];
   /** A Go duration, or '' if unset. */
   readonly ttl: string;
-}
-
-/** Thrown by a lookup to delegate the whole question to another resolver. */
-export class DelegatedQuery extends Error {
-  override readonly name = 'PassedOn';
-}
-
-/** Like `catchMaybe`, but rethrows `DelegatedQuery`. */
-export function recoverUnlessDelegated<T>(
-  attempt: () => MaybePromise<T>,
-  recover: (thrown: unknown) => T,
-): MaybePromise<T> {
-  return catchMaybe(attempt, (thrown) => {
-    if (thrown instanceof DelegatedQuery) throw thrown;
-    return recover(thrown);
-  });
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The DNS resolver: parses a query, performs the lookup and encodes the reply. */
 
-import { chain, isPromise, type MaybePromise } from '../async/maybe-promise.ts';
+import { catchMaybe, chain, isPromise, type MaybePromise } from '../async/maybe-promise.ts';
 import { LruCache } from '../collections/lru-cache.ts';
 import type { Subject } from '../consumers/lookup.ts';
 import type { Env } from '../env.ts';
@@ -9,7 +9,7 @@ import type { Logger } from '../log.ts';
 import type { DnsConfig } from './config.ts';
 import type { ClientSubnet } from './edns.ts';
 import { isLocalityAware } from './locality.ts';
-import { type DnsLookups, recoverUnlessDelegated } from './lookups.ts';
+import type { DnsLookups } from './lookups.ts';
 import { FLAG_AA, FLAG_RA } from './message.ts';
 import { MessageWriter } from './message-writer.ts';
 import { type Name, presentName } from './name.ts';
@@ -45,7 +45,7 @@ export interface DnsResolverDeps {
 
 export interface DnsResolver {
   /**
-   * Answers one message. Only a lookup's `DelegatedQuery` propagates; any other failure becomes SERVFAIL.
+   * Answers one message. Any failure becomes SERVFAIL.
    *
    * @param query an untrusted message, which must not be modified until the reply is ready
    * @param clientAddress the client's IP address, for queries that sort by distance
@@ -161,7 +161,7 @@ function answerMessage(
   const incoming: IncomingQuery = { request, name, apex, transport, clientAddress, query };
   const isWatched = deps.onAnswered !== undefined || deps.log.isEnabled('DEBUG');
   const startedMs = isWatched ? deps.env.clock.monotonicMs() : 0;
-  const answered = recoverUnlessDelegated(
+  const answered = catchMaybe(
     () => answerTarget(active, incoming, target),
     (thrown) => {
       deps.log.error('failed to answer', { name: presentName(name.wire), error: textOf(thrown) });
@@ -236,7 +236,6 @@ function answerTarget(
         depth: MAX_CNAME_DEPTH,
       };
       const write = (sections: Sections) => {
-        // Not earlier, because a question that a worker delegates is resolved twice.
         const subject = active.onLookup && subjectOf(question);
         if (subject !== undefined) active.onLookup?.(subject, incoming.clientAddress, incoming.transport);
         return replyTo(

@@ -1,12 +1,11 @@
 /** Answers SOA, NS, `.addr.` and reverse queries. */
 
-import { chain, chainAll, type MaybePromise } from '../async/maybe-promise.ts';
+import { catchMaybe, chain, chainAll, type MaybePromise } from '../async/maybe-promise.ts';
 import { shuffle } from '../env.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { bytesOfHex } from './addresses.ts';
 import { ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
-import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import { type Name, nameFromText, nameFromWire } from './name.ts';
 import { nodeAddressRecords } from './node-answer.ts';
@@ -64,7 +63,7 @@ export function answerReverse(
   const { config, log, lookups, recursion, zone } = context;
   let isAbsent = true;
   const nameOf = (kind: 'node' | 'service', lookUp: () => MaybePromise<string | undefined>) =>
-    recoverUnlessDelegated(
+    catchMaybe(
       () =>
         chain(lookUp(), (name) => {
           isAbsent &&= name === undefined;
@@ -108,7 +107,7 @@ function nameServers(context: ResolverContext): MaybePromise<NameServers> {
     kind: 'service',
     datacenter: config.datacenter,
   } as const;
-  return recoverUnlessDelegated(
+  return catchMaybe(
     () => chain(lookups.service(lookup), (entries) => chooseServers(context, entries)),
     (thrown) => {
       log.warn('Unable to get list of servers', { error: String(thrown) });

@@ -1,10 +1,9 @@
 /** Dispatches in-zone queries to their lookup, trims the result and resolves CNAME targets. */
 
-import { chain, type MaybePromise } from '../async/maybe-promise.ts';
+import { catchMaybe, chain, type MaybePromise } from '../async/maybe-promise.ts';
 import type { Subject } from '../consumers/lookup.ts';
 import { type ConsulError, toConsulError } from '../errors.ts';
 import { logRetried } from '../failure-log.ts';
-import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { MessageWriter } from './message-writer.ts';
 import { type Name, presentName } from './name.ts';
@@ -28,7 +27,7 @@ export interface Zone {
 /** Builds the trimmed sections for an in-zone name. Lookup errors become response codes here. */
 export function zoneSections(zone: Zone, question: ZoneQuestion): MaybePromise<Sections> {
   const { context } = zone;
-  return recoverUnlessDelegated(
+  return catchMaybe(
     () =>
       chain(lookUp(context, question), (sections) =>
         trim(zone, question, toQueriedZone(context, question, sections)),

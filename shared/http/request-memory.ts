@@ -25,26 +25,25 @@ const LEVELS = { idle: 0.905, blocking: 0.91, multiplexedBlocking: 0.92, connect
 const HEAP_SHARE = 0.68;
 const WATCH = /[?&](?:index=0*[1-9%]|hash=[^&])|^(?:GET\n)?\/v1\/(?:watch\?|agent\/service\/hold\/)/;
 
-/** Invariant: each counter is the sum of what has been admitted and not yet released, and `usage[thread]` is their sum. */
+/** Invariant: each counter is the sum of what has been admitted and not yet released, and `#usedBytes` is their sum. */
 export class RequestMemory {
-  /** The memory to which the requests' shares refer: that of the process, or this thread's part of it. */
+  /** The memory to which the requests' shares refer. */
   limitBytes = Number.POSITIVE_INFINITY;
-  /** The memory for the requests and connections of all threads. */
+  /** The memory for requests and connections. */
   totalBytes = Number.POSITIVE_INFINITY;
-  /** This thread's heap limit. */
+  /** The process's heap limit. */
   heapBytes = Number.POSITIVE_INFINITY;
   /** Must not change after the first wait. */
   waitBytes = WAIT_BYTES;
   refusal = MEMORY_EXHAUSTED;
   /** @param isRouted whether the request has passed the middleware, which counts its response */
   onRefusal: ((isRouted?: boolean) => void) | undefined;
-  #usage: Float64Array = new Float64Array(1);
-  #thread = 0;
+  #usedBytes = 0;
   #smallBytes = 0;
   #otherHeapBytes = 0;
   #largeBytes = 0;
   #unparsedBytes = 0;
-  /** The part of the waits that `usage` leaves out; see `addWaits`. */
+  /** The part of the waits that `#usedBytes` leaves out; see `addWaits`. */
   #excessWaitBytes = 0;
 
   /** Whether idle connections should make room. */
@@ -57,11 +56,8 @@ export class RequestMemory {
     return this.#roomBytes(LEVELS.idle);
   }
 
-  /** @param usage shared memory with one element per thread */
-  shareTotal(usage: Float64Array, thread: number): void {
-    usage[thread] = this.#usage[this.#thread] ?? 0;
-    this.#usage = usage;
-    this.#thread = thread;
+  get usedBytes(): number {
+    return this.#usedBytes;
   }
 
   /**
@@ -117,7 +113,7 @@ export class RequestMemory {
   /** Counts memory outside the requests' shares. The caller subtracts it again. @param heapBytes the part on the heap */
   addToTotal(bytes: number, heapBytes = 0): void {
     this.#otherHeapBytes += heapBytes;
-    this.#usage[this.#thread] = (this.#usage[this.#thread] ?? 0) + bytes;
+    this.#usedBytes += bytes;
   }
 
   /**
@@ -140,9 +136,7 @@ export class RequestMemory {
   }
 
   #roomBytes(level: number): number {
-    let usedBytes = 0;
-    for (const each of this.#usage) usedBytes += each;
-    return Math.floor(level * this.totalBytes) - usedBytes;
+    return Math.floor(level * this.totalBytes) - this.#usedBytes;
   }
 
   #fitsBlocking(bytes: number, level: number): boolean {

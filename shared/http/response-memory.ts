@@ -13,7 +13,7 @@ export const LARGE_RESPONSE_BYTES = 64 * 1024;
  * their responses.
  */
 const SHARE = { min: 1 / 32, max: 1 / 3 };
-/** Room also appears when connections close, and on other threads. */
+/** Room also appears when connections close. */
 const POLL_MS = 5;
 
 export interface Turn {
@@ -29,10 +29,9 @@ interface Waiter extends Turn {
   readonly resolve: (hasTurn: boolean) => void;
 }
 
-/** Invariant: `#usage[#thread]` is what has been added on this thread, and `#chargedBytes` of it are in the total. */
+/** Invariant: `#usedBytes` is what has been added, and `#chargedBytes` of it are in the total. */
 export class ResponseMemory {
-  #usage: Float64Array = new Float64Array(1);
-  #thread = 0;
+  #usedBytes = 0;
   #chargedBytes = 0;
   readonly #readers = new Map<object, { count: number; bytes: number }>();
   /** In order of arrival. The limits on requests bound them. */
@@ -40,32 +39,28 @@ export class ResponseMemory {
 
   /** Whether responses take so little that saving memory is not worth CPU time. */
   get isPlentiful(): boolean {
-    return this.#usedBytes() < SHARE.min * requestMemory.limitBytes;
+    return this.#usedBytes < SHARE.min * requestMemory.limitBytes;
   }
 
-  /** Whether reads wait for memory, or are about to. Those of other threads show only in the usage. */
+  /** Whether reads wait for memory, or are about to. */
   get isScarce(): boolean {
     return requestMemory.isShort || !this.admits((SHARE.max / 2) * requestMemory.limitBytes);
   }
 
   get isOverShare(): boolean {
-    return this.#usedBytes() > SHARE.max * requestMemory.limitBytes;
+    return this.#usedBytes > SHARE.max * requestMemory.limitBytes;
   }
 
-  /** @param usage shared memory with one element per thread */
-  shareTotal(usage: Float64Array, thread: number): void {
-    usage[thread] = this.#usage[this.#thread] ?? 0;
-    this.#usage = usage;
-    this.#thread = thread;
+  get usedBytes(): number {
+    return this.#usedBytes;
   }
 
   /** Counts bytes whether or not they fit. The caller subtracts them again. */
   add(bytes: number): void {
-    const ownBytes = (this.#usage[this.#thread] ?? 0) + bytes;
-    this.#usage[this.#thread] = ownBytes;
+    this.#usedBytes += bytes;
     // An excess must not get other clients' connections refused.
     const chargedBytes = Math.min(
-      ownBytes,
+      this.#usedBytes,
       Math.floor(SHARE.max * requestMemory.limitBytes),
       this.#chargedBytes + Math.max(0, requestMemory.spareBytes),
     );
@@ -102,7 +97,7 @@ export class ResponseMemory {
   fits(bytes: number): boolean {
     if (this.isPlentiful) return true;
     return (
-      this.#usedBytes() + bytes <= SHARE.max * requestMemory.limitBytes && bytes <= requestMemory.spareBytes
+      this.#usedBytes + bytes <= SHARE.max * requestMemory.limitBytes && bytes <= requestMemory.spareBytes
     );
   }
 
@@ -138,12 +133,6 @@ export class ResponseMemory {
     // Each pass visits all waiters.
     const delayMs = POLL_MS + this.#waiters.size / 200;
     if (this.#waiters.size > 0) clock.setTimer(delayMs, () => this.#poll(clock));
-  }
-
-  #usedBytes(): number {
-    let usedBytes = 0;
-    for (const each of this.#usage) usedBytes += each;
-    return usedBytes;
   }
 }
 

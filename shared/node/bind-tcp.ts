@@ -3,7 +3,7 @@
 import type { ListenOptions, Server } from 'node:net';
 import { LISTEN_BACKLOG, listenAddress } from './dual-stack.ts';
 
-type TcpAddress = Pick<ListenOptions, 'exclusive' | 'reusePort'> & {
+type TcpAddress = Pick<ListenOptions, 'exclusive'> & {
   readonly host: string;
   readonly port: number;
 };

@@ -38,7 +38,7 @@ interface Lane {
 
 const FOLLOWED_BY = { 'in order': 'in order', oldest: 'newest', newest: 'oldest' } as const;
 
-/** This thread's queues whose burst has priority, and the work that waits until there is none. */
+/** The queues whose burst has priority, and the work that waits until there is none. */
 const accepting = new Set<ConnectionQueue>();
 const deferred: (() => void)[] = [];
 

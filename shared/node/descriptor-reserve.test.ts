@@ -122,14 +122,6 @@ test('a flood gives way to other descriptors at once, and frees the whole reserv
   expect(reserve.connections).toBe(700);
 });
 
-test("a thread admits a few connections during another thread's flood", () => {
-  const { clock, open, reserve } = start();
-  const worker = new DescriptorReserve(clock);
-  worker.join(reserve.share(1), 1);
-  open(1200, { at: worker });
-  expect(closed(open(9, { isBusy: true }))).toEqual([8]);
-});
-
 test('closes in the order of idleness, whether or not a connection was reused', async () => {
   const { clock, open, reserve } = start();
   const sockets = open(800, { isBusy: true });
@@ -157,18 +149,4 @@ test('idle connections make room for other descriptors, down to a few', async ()
     await turns(2);
     expect(reserve.connections).toBe(left);
   }
-});
-
-test('threads share the count, each closes its own connections, and an ended thread leaves none', async () => {
-  const { clock, events, open, reserve } = start();
-  const worker = new DescriptorReserve(clock);
-  worker.join(reserve.share(2), 2);
-  const sockets = open(800, { at: worker });
-  clock.advance(MIN_IDLE_MS);
-  open(3, { isBusy: true });
-  worker.trimSoon();
-  await turns(2);
-  expect([closed(sockets), events.refused, reserve.connections]).toEqual([[0, 1, 2], 0, 800]);
-  reserve.forget(2);
-  expect(reserve.connections).toBe(3);
 });

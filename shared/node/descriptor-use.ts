@@ -34,7 +34,7 @@ export function descriptorUse(): DescriptorUse | undefined {
   return measured && { open: measured.others + descriptorReserve.connections, limit: measured.limit };
 }
 
-/** Measures until the process ends. Call on the main thread. @param count called for each closed or refused connection */
+/** Measures until the process ends. @param count called for each closed or refused connection */
 export function watchDescriptors(log: Logger, count: (event: ReserveEvent) => void): void {
   const warnedMs = { closed: Number.NEGATIVE_INFINITY, refused: Number.NEGATIVE_INFINITY };
   descriptorReserve.onEvent = (event) => {

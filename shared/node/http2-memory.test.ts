@@ -30,9 +30,9 @@ const ignore = () => undefined;
 async function setUp(limits = {}) {
   const { clock } = simulatedEnv(1);
   const { limitBytes, totalBytes } = requestMemory;
-  const usage = new Float64Array(1);
-  Object.assign(requestMemory, { limitBytes: 128 * MIB, ...limits }).shareTotal(usage, 0);
-  const usedBytes = () => usage[0];
+  const beforeBytes = requestMemory.usedBytes;
+  Object.assign(requestMemory, { limitBytes: 128 * MIB, ...limits });
+  const usedBytes = () => requestMemory.usedBytes - beforeBytes;
   const streams = [];
   const server = createServer(http2Limits(65_536, MIN_STREAMS)).listen(0, '127.0.0.1');
   server.on('session', (session) => enlargeWindows(session, clock));

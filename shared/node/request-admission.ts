@@ -11,7 +11,6 @@ import {
   requestBytes,
   requestMemory,
 } from '../http/request-memory.ts';
-import { responseMemory } from '../http/response-memory.ts';
 import type { Logger } from '../log.ts';
 import { descriptorReserve } from './descriptor-reserve.ts';
 import { rejectsMissingHost } from './http1/malformed-requests.ts';
@@ -19,7 +18,6 @@ import { memoryLimit } from './memory-limit.ts';
 import { isStalled, STALL_SWEEP_MS } from './stalls.ts';
 
 const IDLE_PROCESS_BYTES = 40 * 1024 * 1024;
-const IDLE_THREAD_BYTES = 15 * 1024 * 1024;
 /** Leaves room for some connections, however many processes share the machine. */
 const MIN_TOTAL_BYTES = 32 * 1024 * 1024;
 /** Lets small requests, which live on the heap, take half of it. */
@@ -34,41 +32,6 @@ export function limitRequestMemory(configuredBytes: number, processes = 1): void
   const primaryBytes = processes > 1 ? IDLE_PROCESS_BYTES / processes : 0;
   requestMemory.refusal = withDivision(MEMORY_EXHAUSTED, processes);
   requestMemory.totalBytes = Math.max(MIN_TOTAL_BYTES, bytes - IDLE_PROCESS_BYTES - primaryBytes);
-  limitShares(bytes);
-}
-
-/** What a worker thread needs to share the limit of the main thread. */
-export interface ThreadMemory {
-  readonly totalBytes: number;
-  readonly shareBytes: number;
-  /** By thread, beginning with the main one. */
-  readonly usage: Float64Array;
-  readonly responseUsage: Float64Array;
-}
-
-/** Call once, on the main thread. */
-export function shareRequestMemory(threads: number): ThreadMemory {
-  const byThread = () =>
-    new Float64Array(new SharedArrayBuffer((1 + threads) * Float64Array.BYTES_PER_ELEMENT));
-  const [usage, responseUsage] = [byThread(), byThread()];
-  const shareBytes = (requestMemory.totalBytes + IDLE_PROCESS_BYTES) / threads;
-  requestMemory.totalBytes = Math.max(
-    MIN_TOTAL_BYTES,
-    requestMemory.totalBytes - threads * IDLE_THREAD_BYTES,
-  );
-  requestMemory.shareTotal(usage, 0);
-  responseMemory.shareTotal(responseUsage, 0);
-  return { totalBytes: requestMemory.totalBytes, shareBytes, usage, responseUsage };
-}
-
-export function limitThreadMemory(memory: ThreadMemory, thread: number): void {
-  requestMemory.totalBytes = memory.totalBytes;
-  requestMemory.shareTotal(memory.usage, thread);
-  responseMemory.shareTotal(memory.responseUsage, thread);
-  limitShares(memory.shareBytes);
-}
-
-function limitShares(bytes: number): void {
   const heapBytes = process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
   requestMemory.heapBytes = heapBytes;
   requestMemory.limitBytes = Math.max(

@@ -9,7 +9,7 @@ export const STALL_MS = 60_000;
 export const STALL_SWEEP_MS = 5000;
 
 /**
- * Applies to this thread. Agents turn `endsAlways` off: their clients may pause a download, or sit behind a proxy whose
+ * Agents turn `endsAlways` off: their clients may pause a download, or sit behind a proxy whose
  * buffers hide their progress.
  */
 export const stallPolicy = { endsAlways: true };

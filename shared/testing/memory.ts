@@ -16,18 +16,16 @@ export interface LimitedMemory {
 
 /** The test fails unless all responses are released in the end. */
 export function limitMemory(totalBytes = TEST_LIMIT_BYTES): LimitedMemory {
-  const [total, responses] = [new Float64Array(1), new Float64Array(1)];
-  Object.assign(requestMemory, { limitBytes: TEST_LIMIT_BYTES, totalBytes }).shareTotal(total, 0);
-  responseMemory.shareTotal(responses, 0);
+  Object.assign(requestMemory, { limitBytes: TEST_LIMIT_BYTES, totalBytes });
   const filler = {};
   const free = () => responseMemory.release(filler);
   onTestFinished(async () => {
     free();
-    await eventually(() => responses[0] === 0, 'all responses to be released');
+    await eventually(() => responseMemory.usedBytes === 0, 'all responses to be released');
   });
   return {
-    totalBytes: () => total[0] ?? 0,
-    responseBytes: () => responses[0] ?? 0,
+    totalBytes: () => requestMemory.usedBytes,
+    responseBytes: () => responseMemory.usedBytes,
     fill() {
       responseMemory.hold(filler, TEST_LIMIT_BYTES / 3);
       return free;

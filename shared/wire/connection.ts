@@ -73,11 +73,6 @@ export interface ConnectionOptions {
   readonly overdue?: () => void;
   /** The receive window of up to `MAX_WIDE_STREAMS` streams. The default, and that of the others, is `WINDOW_BYTES`. */
   readonly windowBytes?: number;
-  /**
-   * Limits the request and response bodies buffered on the server side. Streams that exceed it are rejected.
-   * Default: 256 MiB.
-   */
-  readonly maxHeldBytes?: number;
   /** Called once when the connection closes. */
   readonly closed: (error: Error) => void;
 }
@@ -87,6 +82,7 @@ export const MAX_STREAMS = 16_384;
 /** A reader that stalls keeps its window filled, and this many streams saturate a link. */
 const MAX_WIDE_STREAMS = 8;
 const MAX_BUFFERED_BODY_BYTES = 4 * 1024 * 1024;
+/** Limits the request and response bodies buffered on the server side. Streams that exceed it are rejected. */
 const MAX_HELD_BYTES = 256 * 1024 * 1024;
 /** Above this send backlog, new requests and messages are rejected. */
 const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
@@ -119,7 +115,6 @@ export class Connection implements StreamHost {
   peerLevel: number | undefined;
   readonly windowBytes: number;
   readonly #options: ConnectionOptions;
-  readonly #maxHeldBytes: number;
   readonly #reader = new FrameReader((kind, stream, bytes, at, end) =>
     this.#frame(kind, stream, bytes, at, end),
   );
@@ -151,7 +146,6 @@ export class Connection implements StreamHost {
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    this.#maxHeldBytes = options.maxHeldBytes ?? MAX_HELD_BYTES;
     this.windowBytes = options.windowBytes ?? WINDOW_BYTES;
     this.#helloTimer = options.clock.setTimer(options.helloLimitMs, () =>
       this.close(new Error('i/o timeout')),
@@ -319,7 +313,7 @@ export class Connection implements StreamHost {
   }
 
   hold(bytes: number): boolean {
-    if (bytes > 0 && this.#options.admit !== undefined && this.#heldBytes + bytes > this.#maxHeldBytes)
+    if (bytes > 0 && this.#options.admit !== undefined && this.#heldBytes + bytes > MAX_HELD_BYTES)
       return false;
     this.#heldBytes += bytes;
     return true;
@@ -395,10 +389,9 @@ export class Connection implements StreamHost {
     setImmediate(() => socket !== undefined && socket.writableLength <= CONGESTED_BYTES && socket.resume());
   }
 
-  /** Raft, responses and the process's own threads are exempt. */
+  /** Raft and responses are exempt. */
   #countUnparsed(): void {
-    if (this.#isClosed || this.#service?.request === undefined || !Number.isFinite(this.#maxHeldBytes))
-      return;
+    if (this.#isClosed || this.#service?.request === undefined) return;
     const beforeBytes = this.#unparsedBytes;
     this.#unparsedBytes = this.#reader.heldBytes;
     if (!requestMemory.resizeUnparsed(beforeBytes, this.#unparsedBytes)) throw new Error(MEMORY_EXHAUSTED);

@@ -209,7 +209,7 @@ function isEnd(bytes: Buffer, at: number): boolean {
 const ZERO_COPY_MIN_BYTES = 4096;
 
 /**
- * All writers of a thread append to one slab, so that an idle connection holds no buffer and consecutive frames need
+ * All writers append to one slab, so that an idle connection holds no buffer and consecutive frames need
  * no concatenation. Bytes below `slabBytes` never change.
  */
 const SLAB_BYTES = 64 * 1024;

@@ -45,7 +45,7 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root),
               and slow, which delays every server's disk writes, Linux and a C compiler
   --no-secured
-              runs without ACLs, TLS, gossip encryption and worker threads
+              runs without ACLs, TLS and gossip encryption
   --through   send requests through a gateway (default) or directly to random servers
   --script    ${Object.keys(SCRIPTS).join(', ')}: fixed faults instead of random ones
   --processes with --outage, the number of gateway processes (default: 2)

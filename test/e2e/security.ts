@@ -18,8 +18,8 @@ const plainFetch = globalThis.fetch;
  * Secures all agents and gateways started from now on. They have no default token: the global `fetch` and the CLI
  * send the management token unless the call has its own. An empty `X-Consul-Token` header makes a request anonymous.
  */
-export function useSecuredCluster({ httpThreads = false } = {}): void {
-  vi.stubEnv('PROCONSUL_AGENT_CONFIG', inject('securedConfigFiles')[httpThreads ? 'threaded' : 'plain']);
+export function useSecuredCluster(): void {
+  vi.stubEnv('PROCONSUL_AGENT_CONFIG', inject('securedConfigFile'));
   vi.stubEnv('PROCONSUL_GATEWAY_TOKEN', TOKENS.gateway);
   vi.stubEnv('PROCONSUL_OPERATOR_TOKEN', TOKENS.management);
   vi.stubEnv('CONSUL_HTTP_TOKEN', TOKENS.management);

@@ -12,7 +12,7 @@ import { temporaryFolder } from '../e2e/agent-process.ts';
 import { useSecuredCluster } from '../e2e/security.ts';
 import { canUseNamespaces, hasTool } from '../e2e/tools.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 const PROGRAM = fileURLToPath(new URL('../chaos/main.ts', import.meta.url));
 

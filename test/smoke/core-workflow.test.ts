@@ -11,7 +11,7 @@ import { type Prometheus, startPrometheus } from '../e2e/prometheus.ts';
 import { allowAnonymousDiscovery, startSecuredCluster, useSecuredCluster } from '../e2e/security.ts';
 import { dig, findPrometheus, hasDigWithDoh, hasTool } from '../e2e/tools.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 const SERVICE = 'node-exporter-172-16-0-1';
 

@@ -7,15 +7,12 @@ import { realEnv } from '../../../shared/env.ts';
 import { createLogger, type LogLevel, type LogRecord } from '../../../shared/log.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { CacheValidity } from '../../cache/cache-validity.ts';
 import type { Config } from '../../config/config.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { Metrics } from '../../lib/metrics.ts';
-import type { Backend } from '../../rpc/backend.ts';
 import { catalogRegister } from '../../rpc/endpoints.ts';
 import { registration, service } from '../../server/testing/samples.ts';
 import { TestCluster } from '../../server/testing/test-cluster.ts';
-import { canSharePorts } from '../../threads.ts';
 import { startAgentDns } from './agent-dns.ts';
 
 const opened: { close(): Promise<unknown> }[] = [];
@@ -23,13 +20,12 @@ afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
 });
 
-/** Starts a server with two DNS workers. */
+/** Starts a server with DNS. */
 async function start(changes: Partial<Config> = {}) {
   const cluster = new TestCluster();
   opened.push({ close: () => cluster.stop() });
-  const cacheValidity = new CacheValidity();
   const metrics = new Metrics();
-  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, cacheValidity, metrics });
+  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, metrics });
   const [port = 0] = await freePorts(1);
   const config: Config = {
     ...DEFAULT_CONFIG,
@@ -42,20 +38,7 @@ async function start(changes: Partial<Config> = {}) {
   const sink = { wants: (level: LogLevel) => level === shown.level, write: (r: LogRecord) => logged.push(r) };
   const log = createLogger('agent', [sink], realEnv.clock.nowMs);
   const counter = new LookupCounter(realEnv.clock);
-  const open = () =>
-    startAgentDns(
-      config,
-      server,
-      () => shown.token,
-      realEnv,
-      metrics,
-      log,
-      {
-        count: 2,
-        cacheValidity,
-      },
-      counter,
-    );
+  const open = () => startAgentDns(config, server, () => shown.token, realEnv, metrics, log, counter);
   const dns = await open();
   if (dns === undefined) throw new Error('no DNS');
   opened.push(dns);
@@ -69,7 +52,6 @@ async function start(changes: Partial<Config> = {}) {
     open,
     port,
     shown,
-    cacheValidity,
     register: (name: string, address: string, token = '', id = name, meta = {}) =>
       eventually(() =>
         server.write(
@@ -81,7 +63,6 @@ async function start(changes: Partial<Config> = {}) {
           },
         ),
       ),
-    /** Uses a new source port each time, to spread queries over the workers. */
     ask: async (name: string) => {
       const { answers, rcode } = plainAnswer(await exchange(port, buildQuery(name, 'A')));
       return answers.length === 0 ? rcode : answers.join();
@@ -98,7 +79,7 @@ function exchange(port: number, query: Uint8Array): Promise<Uint8Array> {
   return answered.promise.finally(() => socket.close());
 }
 
-describe.runIf(canSharePorts)('DNS worker threads', () => {
+describe('DNS queries', () => {
   test('see a change as soon as it is acknowledged', async () => {
     const { ask, counter, metrics, register } = await start();
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
@@ -108,7 +89,6 @@ describe.runIf(canSharePorts)('DNS worker threads', () => {
       expect(new Set(answers)).toEqual(new Set([`web.service.consul. 0 A 10.0.0.${i}`]));
     }
     expect(await ask('web.service.dc9.consul')).toBe('NXDOMAIN');
-    // The server and the workers' caches together count every query.
     const queries = () =>
       metrics.totals().find(({ metric }) => metric.name === 'consul.health.service.query.all');
     await eventually(() => (queries()?.value ?? 0) >= 121);
@@ -122,66 +102,13 @@ describe.runIf(canSharePorts)('DNS worker threads', () => {
       .toEqual(['web dc1 127.0.0.1 121', 'web dc9 127.0.0.1 1']);
   });
 
-  test('limit their concurrent requests to the main thread', async () => {
-    const [port = 0] = await freePorts(1);
-    const config = {
-      ...DEFAULT_CONFIG,
-      dnsAddresses: ['127.0.0.1'],
-      ports: { ...DEFAULT_CONFIG.ports, dns: port },
-    };
-    const free = Promise.withResolvers<void>();
-    let asked = 0;
-    const readJson = async () => {
-      asked++;
-      await free.promise;
-      return {
-        meta: { index: 1, knownLeader: true, lastContactMs: 0 },
-        body: Buffer.from('[]'),
-        isEmpty: true,
-      };
-    };
-    const backend = { readJson } as unknown as Backend;
-    const threads = { count: 1, cacheValidity: new CacheValidity() };
-    const dns = await startAgentDns(
-      config,
-      backend,
-      () => '',
-      realEnv,
-      new Metrics(),
-      createLogger('agent', [], realEnv.clock.nowMs),
-      threads,
-    );
-    if (dns !== undefined) opened.push(dns);
-    const names = Array.from({ length: 100 }, (_, i) => `a${i}.service.consul`);
-    const answers = names.map((name) => exchange(port, buildQuery(name, 'A')));
-    await eventually(() => asked >= 32, 'the first questions');
-    expect(asked).toBe(32);
-    free.resolve();
-    await Promise.all(answers);
-    expect(asked).toBe(100);
-  });
-
-  test('delegate oversized services to the main thread', async () => {
-    const { ask, counter, metrics, register } = await start();
-    const meta = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`k${i}`, 'x'.repeat(500)]));
-    for (let i = 1; i <= 12; i++) {
-      await register('web', '10.0.0.1', '', `w${i}`, meta);
-      expect(await ask('web.service.consul')).toBe('web.service.consul. 0 A 10.0.0.1');
-    }
-    await eventually(
-      () => metrics.report().Samples.find(({ Name }) => Name === 'consul.dns.domain_query')?.Count === 12,
-    );
-    await expect.poll(() => counter.due().map(({ count }) => count)).toEqual([12]);
-  });
-
   test("apply the ACLs of the agent's token", async () => {
     const tokens = { ...DEFAULT_CONFIG.acl.tokens, initialManagement: 'root' };
     const acl = { ...DEFAULT_CONFIG.acl, enabled: true, defaultPolicy: 'deny' as const, tokens };
-    const { ask, register, shown, cacheValidity } = await start({ acl });
+    const { ask, register, shown } = await start({ acl });
     await register('web', '10.0.0.1', 'root');
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
     shown.token = 'root';
-    cacheValidity.invalidateAll();
     expect(await ask('web.service.consul')).toContain('10.0.0.1');
   });
 
@@ -204,20 +131,17 @@ describe.runIf(canSharePorts)('DNS worker threads', () => {
   });
 });
 
-test.runIf(canSharePorts)(
-  'a reload warns that a new locality needs a restart, not that it is missing',
-  async () => {
-    const { config, dns, logged, shown } = await start();
-    shown.level = 'WARN';
-    const locality = { region: 'eu', zone: 'a' };
-    await dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
-    expect(logged.map(({ message }) => message).filter((message) => message.includes('locality'))).toEqual([
-      'a changed locality takes effect only after a restart',
-    ]);
-  },
-);
+test('a reload warns that a new locality needs a restart, not that it is missing', async () => {
+  const { config, dns, logged, shown } = await start();
+  shown.level = 'WARN';
+  const locality = { region: 'eu', zone: 'a' };
+  await dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
+  expect(logged.map(({ message }) => message).filter((message) => message.includes('locality'))).toEqual([
+    'a changed locality takes effect only after a restart',
+  ]);
+});
 
-test.runIf(canSharePorts)('resolves the name of a recursor at the start and at a reload', async () => {
+test('resolves the name of a recursor at the start and at a reload', async () => {
   await using first = dgram.createSocket('udp4');
   await using second = dgram.createSocket('udp4');
   const asked = new Set<dgram.Socket>();

@@ -8,15 +8,12 @@ import { missingLocalityWarning } from '../../../shared/dns/locality.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
-import type { CacheValidity } from '../../cache/cache-validity.ts';
 import type { Config } from '../../config/config.ts';
 import { defineMetric } from '../../lib/metric-definitions.ts';
 import type { Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
-import { serviceQueryCounter } from '../../rpc/service-query-metrics.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import { recursorAddresses } from './recursor-addresses.ts';
-import { type DnsThreads, openDnsThreads } from './threads.ts';
 
 export interface AgentDns {
   /**
@@ -24,8 +21,6 @@ export interface AgentDns {
    * @throws Error if a recursor's name cannot be resolved; the former settings then stay
    */
   reload(next: Config): Promise<void>;
-  /** Call when the effective log level has changed. */
-  logChanged(): void;
   close(): Promise<void>;
 }
 
@@ -43,10 +38,7 @@ const STALE = defineMetric(
   'DNS queries answered by a server whose last leader contact was more than 5 seconds ago.',
 );
 
-/**
- * @param threads the UDP workers and their cache invalidation state; undefined serves UDP on the main thread
- * @returns undefined if the DNS port is disabled
- */
+/** @returns undefined if the DNS port is disabled */
 export async function startAgentDns(
   config: Config,
   backend: Backend,
@@ -54,7 +46,6 @@ export async function startAgentDns(
   env: Env,
   metrics: Metrics,
   log: Logger,
-  threads?: { readonly count: number; readonly cacheValidity: CacheValidity },
   counter?: LookupCounter,
   callers = new CallerTable(env.clock),
 ): Promise<AgentDns | undefined> {
@@ -67,7 +58,6 @@ export async function startAgentDns(
     log: log.named('dns'),
     times: { domain: metrics.sample(DOMAIN_TIME, labels), ptr: metrics.sample(PTR_TIME, labels) },
     staleQueries: metrics.counter(STALE, labels),
-    countServiceQuery: serviceQueryCounter(metrics),
     counter,
   };
   const warnAboutLocality = (active: DnsConfig) => {
@@ -84,25 +74,6 @@ export async function startAgentDns(
     log: options.log,
     env,
   });
-  let workers: DnsThreads | undefined;
-  if (threads !== undefined) {
-    // Workers bind with SO_REUSEPORT, which could hide a conflict. The exclusive bind above has ruled one
-    // out.
-    await server.closeUdp();
-    const { addresses } = server;
-    try {
-      workers = await openDnsThreads(initial, {
-        ...options,
-        ...threads,
-        addresses,
-        resolver,
-        callers,
-      });
-    } catch (error) {
-      await server.close();
-      throw error;
-    }
-  }
   for (const address of config.dnsAddresses) {
     for (const network of ['udp', 'tcp']) {
       log.info('Started DNS server', { address: `${address}:${config.ports.dns}`, network });
@@ -119,12 +90,8 @@ export async function startAgentDns(
         options.log.warn('a changed locality takes effect only after a restart');
       else warnAboutLocality(next);
       resolver.reconfigure(next);
-      workers?.reconfigure(next);
     },
-    logChanged: () => workers?.logChanged(),
-    async close() {
-      await Promise.all([server.close(), workers?.close()]);
-    },
+    close: () => server.close(),
   };
 }
 

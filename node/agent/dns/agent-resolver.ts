@@ -1,4 +1,4 @@
-/** Builds the agent's DNS resolver, for the main thread or a worker. */
+/** Builds the agent's DNS resolver. */
 
 import type { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';

@@ -81,9 +81,8 @@ test('each configuration has the server addresses and only the secrets it needs'
   expect(names('client')).toBe('DNS:client.dc1.consul, DNS:localhost, IP Address:127.0.0.1');
 });
 
-test('servers get no worker threads, and the gateway one process', async () => {
+test('the gateway gets one process', async () => {
   await init();
-  expect(config('server1').performance).toEqual({ http_threads: 0 });
   expect(parseEnv(read('gateway/gateway.env')).GATEWAY_PROCESSES).toBe('1');
 });
 

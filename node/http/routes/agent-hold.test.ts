@@ -1,37 +1,31 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { KEEPALIVE_MS, MAX_AGE_MS } from '../../../shared/http/held-requests.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { canSharePorts } from '../../threads.ts';
 import { localService, send, startTestServer } from '../testing/test-server.ts';
 
 const HOLD = '/v1/agent/service/hold/web';
 
-const THREAD_COUNTS = canSharePorts ? [0, 1] : [0];
-
-async function start(ids: readonly string[], maxConnectionsPerClient = 0, threads = 0) {
-  const server = await startTestServer({ maxConnectionsPerClient }, {}, { threads });
+async function start(ids: readonly string[], maxConnectionsPerClient = 0) {
+  const server = await startTestServer({ maxConnectionsPerClient });
   onTestFinished(() => server.server.close());
   for (const ID of ids) server.agent.serviceTable.set(ID, localService(ID));
   return server;
 }
 
-test.each(THREAD_COUNTS)(
-  'with %i threads, a held request gets keepalives and its end causes a recheck',
-  async (threads) => {
-    const { agent, env, url } = await start(['web'], 2, threads);
-    const reader = (await fetch(url + HOLD)).body?.getReader();
-    await reader?.read();
-    env.clock.advance(KEEPALIVE_MS);
-    expect(new TextDecoder().decode((await reader?.read())?.value)).toBe(': alive\n\n');
-    expect(agent.journal).toEqual(['recheck web opened']);
-    await reader?.cancel();
-    await eventually(() => agent.journal.length === 2);
-    expect(agent.journal[1]).toBe('recheck web closed');
-  },
-);
+test('a held request gets keepalives and its end causes a recheck', async () => {
+  const { agent, env, url } = await start(['web'], 2);
+  const reader = (await fetch(url + HOLD)).body?.getReader();
+  await reader?.read();
+  env.clock.advance(KEEPALIVE_MS);
+  expect(new TextDecoder().decode((await reader?.read())?.value)).toBe(': alive\n\n');
+  expect(agent.journal).toEqual(['recheck web opened']);
+  await reader?.cancel();
+  await eventually(() => agent.journal.length === 2);
+  expect(agent.journal[1]).toBe('recheck web closed');
+});
 
-test.each(THREAD_COUNTS)('with %i threads, an old request ends without a recheck', async (threads) => {
-  const server = await start(['web'], 2, threads);
+test('an old request ends without a recheck', async () => {
+  const server = await start(['web'], 2);
   const held = await fetch(server.url + HOLD);
   server.env.clock.advance(MAX_AGE_MS);
   await held.text();

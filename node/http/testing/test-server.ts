@@ -46,7 +46,6 @@ export class FakeBackend implements Backend {
   readonly stubs = new Map<string, EndpointStub>();
   meta: ReadMeta = { index: 7, knownLeader: true, lastContactMs: 0 };
   /** The cache validity conditions of JSON replies. Undefined makes them uncacheable. */
-  stamp: string | undefined;
 
   /** Stubs an endpoint with a function that may throw or return a promise. */
   stub(endpoint: string, answer: EndpointStub): void {
@@ -74,7 +73,7 @@ export class FakeBackend implements Backend {
   ): Promise<JsonReply> {
     const value = await this.#run(endpoint, args, options);
     const body = Buffer.from(renderJson(value, options.pretty));
-    return { meta: this.meta, body, isEmpty: isEmptyJson(value), stamp: this.stamp };
+    return { meta: this.meta, body, isEmpty: isEmptyJson(value) };
   }
 
   readLocal(): undefined {
@@ -418,7 +417,7 @@ export interface TestServer {
 }
 
 /** Listener options. The default port 0 picks a free port, and `tls` enables HTTPS. */
-interface TestListenerOptions extends Pick<HttpServerOptions, 'cacheValidity' | 'threads' | 'tls'> {
+interface TestListenerOptions extends Pick<HttpServerOptions, 'tls'> {
   readonly port?: number;
 }
 

@@ -67,8 +67,6 @@ export interface RaftNodeOptions {
   /** Maintains and checks the marks of the log's end. */
   readonly marksLogEnd?: boolean;
   readonly replication?: ReplicationObserver;
-  /** Called before TimeoutNow is sent, which invalidates all previously reported leases. */
-  readonly onHandOver?: () => void;
   /** Awaited before `peers.json` takes effect, which a rejection prevents. A crash can repeat the call. */
   readonly onRecovery?:
     | ((survivors: readonly RaftPeer[], former: readonly RaftPeer[]) => Promise<void>)

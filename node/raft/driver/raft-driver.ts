@@ -294,7 +294,6 @@ export class RaftDriver implements RaftNode {
         this.#inBackground(running.snapshots.send(to, message.term));
         continue;
       }
-      if (message.kind === 'timeout-now') this.#options.onHandOver?.();
       if (message.kind === 'append' && message.entries.length > 0)
         this.#options.replication?.sent(to, message.entries.length);
       const batch = byPeer.get(to);

@@ -25,7 +25,7 @@ const MAX_AGE_MS = 30_000;
 const ABORTS_PER_TURN = 32;
 const PERMISSION_TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
 /** The topics that affect permissions. */
-export const PERMISSION_TOPICS = PERMISSION_TABLES.map(topic.acl);
+const PERMISSION_TOPICS = PERMISSION_TABLES.map(topic.acl);
 
 interface CacheEntry {
   readonly caller: Caller;

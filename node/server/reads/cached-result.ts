@@ -21,16 +21,11 @@ interface Texts {
   wasRendered: boolean;
 }
 
-/** `answer` covers the value and its index, which can increase while the value is unchanged. */
-export type SharedPart = 'answer' | 'value';
-
 /** The hooks of the cache that owns a result. */
 export interface CacheHooks {
   readonly slices: TimeSlicer;
   /** Reports the approximate size of a newly rendered body. */
   rendered(bytes: number): void;
-  /** Returns a validity stamp for worker threads, or undefined if they must not cache this part. */
-  stamp?(result: CachedResult, part: SharedPart): string | undefined;
 }
 
 /**
@@ -95,15 +90,9 @@ export class CachedResult {
     if (known !== undefined) return known;
     const json = this.json(this.#leaderMeta, pretty);
     if (!(json.body instanceof Uint8Array) || json.body !== this.#texts[form]) return Promise.resolve(json);
-    const stamp = this.#hooks.stamp?.(this, 'answer');
-    const reply = Promise.resolve(stamp === undefined ? json : { ...json, stamp });
+    const reply = Promise.resolve(json);
     this.#leaderJson[form] = reply;
     return reply;
-  }
-
-  /** Returns a validity stamp for the value, or undefined if worker threads must not cache it. */
-  valueStamp(): string | undefined {
-    return this.#hooks.stamp?.(this, 'value');
   }
 
   /** Renders the whole body if that is quick. Otherwise the rest is rendered on demand. */

@@ -8,17 +8,15 @@ import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
-import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';
 import type { Requester } from '../../rpc/backend.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Store } from '../../state/store.ts';
-import type { Topic } from '../../state/topics.ts';
 import type { ChangeKind } from '../../state/watch-registry.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import { BlockingQueries, type BlockOptions, type Waiter } from './blocking-queries.ts';
-import { CachedResult, type CacheHooks, type SharedPart } from './cached-result.ts';
+import { CachedResult, type CacheHooks } from './cached-result.ts';
 import { IdleEntries, type IdleLimits } from './idle-entries.ts';
 import {
   indexAt,
@@ -53,11 +51,6 @@ const DEFAULT_WEIGHT_BYTES = 512;
 /** A body up to this size costs no more than the blocking query that keeps it. */
 const SMALL_BODY_BYTES = 4096;
 
-interface Shared {
-  readonly stamp: string;
-  readonly end: () => void;
-}
-
 interface Entry extends StateQuery {
   readonly key: string;
   readonly hooks: CacheHooks;
@@ -67,8 +60,6 @@ interface Entry extends StateQuery {
   /** Whether a dependency has changed. Only entries with waiters stay cached in this state. */
   isOutdated: boolean;
   stopWatching: () => void;
-  /** The validity stamps under which worker threads cache this result, if they do. */
-  readonly shared: { [part in SharedPart]?: Shared | undefined };
   readonly waiters: Set<Waiter>;
   /** Whether the entry was used since `#idle` last considered evicting it. */
   isUsed: boolean;
@@ -90,20 +81,11 @@ export class ReadCache {
   readonly #waits: BlockingQueries;
   readonly #slices: TimeSlicer;
   readonly #runner: QueryRunner;
-  readonly #validity: CacheValidity | undefined;
   readonly #dirty = new Map<Entry, boolean>();
   #expiry: Timer | undefined;
 
-  /** @param validity shared memory through which worker threads validate their caches */
-  constructor(
-    store: Store,
-    env: Env,
-    limits: ReadCacheLimits = DEFAULT_LIMITS,
-    validity?: CacheValidity,
-    scheduler?: Scheduler,
-  ) {
+  constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, scheduler?: Scheduler) {
     this.#store = store;
-    this.#validity = validity;
     this.#clock = env.clock;
     this.#idle = new IdleEntries(limits, (entry) => this.#evict(entry));
     this.#watchedBodies = new LruCache(Number.POSITIVE_INFINITY, {
@@ -252,7 +234,6 @@ export class ReadCache {
         this.#idle.grow(entry, bytes);
         this.#countBodies(entry);
       },
-      stamp: (result, part) => this.#stampOf(entry, result, part),
     };
     const entry: Entry = {
       ...query,
@@ -262,7 +243,6 @@ export class ReadCache {
       version: found.moment.version,
       isOutdated: false,
       stopWatching: () => {},
-      shared: {},
       waiters: new Set(),
       isUsed: true,
       bytes: weightOf(key, found.result),
@@ -346,39 +326,8 @@ export class ReadCache {
     };
   }
 
-  /**
-   * Returns a validity stamp that lets worker threads cache the response, or only its value, until it may
-   * have changed.
-   */
-  #stampOf(entry: Entry, result: CachedResult, part: SharedPart): string | undefined {
-    const topics = part === 'value' ? [] : result.found.indexTopics;
-    const isCurrent = entry.result === result && !entry.isOutdated && entry.version === this.#store.version;
-    if (this.#validity === undefined || topics === undefined || !isCurrent) return undefined;
-    if (this.#entries.get(entry.key) !== entry) return undefined;
-    entry.shared[part] ??= this.#share(entry, part, topics, this.#validity);
-    return entry.shared[part]?.stamp;
-  }
-
-  #share(
-    entry: Entry,
-    part: SharedPart,
-    topics: readonly Topic[],
-    validity: CacheValidity,
-  ): Shared | undefined {
-    const slot = validity.allocate();
-    if (slot === undefined) return undefined;
-    const end = () => {
-      entry.shared[part] = undefined;
-      stop();
-      validity.invalidate(slot);
-    };
-    const stop = this.#store.watches.watch(topics, end);
-    return { stamp: validity.stamp(slot), end };
-  }
-
   /** Called in the middle of a change, so re-evaluation is deferred until the turn's changes are complete. */
   #touched(entry: Entry, kind: ChangeKind): void {
-    endShared(entry);
     if (entry.waiters.size === 0) {
       this.#evict(entry);
       return;
@@ -470,7 +419,6 @@ export class ReadCache {
   }
 
   #evict(entry: Entry): void {
-    endShared(entry);
     entry.stopWatching();
     this.#entries.delete(entry.key);
     this.#idle.delete(entry);
@@ -481,11 +429,6 @@ function dropBodies(entry: Entry): void {
   const { found, index } = entry.result;
   entry.result = new CachedResult(found, index, entry.hooks);
   entry.bytes = weightOf(entry.key, found);
-}
-
-function endShared({ shared }: Entry): void {
-  shared.answer?.end();
-  shared.value?.end();
 }
 
 function weightOf(key: string, found: QueryResult<unknown>): number {

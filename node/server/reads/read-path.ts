@@ -41,8 +41,6 @@ export interface ReadPathOptions {
   readonly metrics: ServerMetrics;
   /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
   readonly aclRouter: AclRouter | undefined;
-  /** Whether worker threads cache this server's responses. */
-  readonly isShared: boolean;
   /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
 }
@@ -79,9 +77,6 @@ export class ReadPath {
     const admitted = guard?.admit(name, args, options.token);
     if (admitted instanceof Promise) return abandon(admitted);
     if (admitted?.response !== undefined) return undefined;
-    // Worker threads may cache the response, and they cannot detect token expiry.
-    if (this.#options.isShared && admitted !== undefined && admitted.caller.isCacheable !== true)
-      return undefined;
     const cached = readCache.current(handler, args, admitted?.view, options.requester);
     if (cached instanceof Promise) return cached.then((known) => this.#measured(name, args, startMs, known));
     return this.#measured(name, args, startMs, cached);
@@ -134,24 +129,6 @@ export class ReadPath {
     const cached = readCache.current(handler, args, admitted?.view);
     if (cached instanceof Promise) return abandon(cached);
     return this.#measured(name, args, startMs, cached).read(this.#meta(cached.index));
-  }
-
-  /** Like `local`, for worker threads, which may cache the value while its validity stamp holds. */
-  async shared(name: string, args: unknown, token: string): Promise<JsonReply | undefined> {
-    const { readCache, guard, handlers, leadership } = this.#options;
-    const handler = handlers.get(name);
-    if (handler === undefined || leadership.contact().ms === undefined) return undefined;
-    const startMs = this.#startMs(name);
-    const admitted = await guard?.admit(name, args, token);
-    const cached = this.#measured(
-      name,
-      args,
-      startMs,
-      await readCache.current(handler, args, admitted?.view),
-    );
-    const json = cached.json(this.#meta(cached.index), false);
-    const isCacheable = admitted === undefined || admitted.caller.isCacheable === true;
-    return isCacheable ? { ...json, stamp: cached.valueStamp() } : json;
   }
 
   /** Client agents block on `Status.Leader`, to learn at once that this server has lost the leader or is unfit. */

@@ -6,14 +6,7 @@ import { keysUnder, nameKey } from '../collections/byte-text.ts';
 import { ALL } from '../collections/ordered-map.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { InstanceRecord, NodeRecord } from '../records.ts';
-import {
-  extinctionIndex,
-  nodeIndex,
-  nodeRemovalIndex,
-  serviceIndex,
-  tableIndex,
-  tableTopics,
-} from '../table-indexes.ts';
+import { extinctionIndex, nodeIndex, nodeRemovalIndex, serviceIndex, tableIndex } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { type Topic, topic } from '../topics.ts';
 import { instancesOn } from './instances.ts';
@@ -100,7 +93,6 @@ export function* serviceNodes(
     value,
     indexOf: instancesIndex(service, kind, 'catalog'),
     topics: [kind === 'service' ? topic.service(service) : instancesTopic(service, kind)],
-    indexTopics: instancesIndexTopics(tables, service, kind),
     weightBytes: 320 * value.length,
   };
 }
@@ -157,12 +149,6 @@ export function instancesIndex(
       : tableIndex(now, 'nodes', 'services', 'checks'));
 }
 
-/** The topics that can raise `instancesIndex`. */
-export function instancesIndexTopics(tables: Tables, service: string, kind: ServiceKind): Topic[] {
-  const isOwn = kind === 'service' && serviceIndex(tables, service) !== undefined;
-  return isOwn ? [topic.serviceHealth(service)] : tableTopics('nodes', 'services', 'checks');
-}
-
 /** A node with its services; null when it is unknown. */
 export function nodeServices(tables: Tables, nameOrId: string): QueryResult<NodeWithServices | null> {
   const record = nodeByNameOrIdPrefix(tables, nameOrId);
@@ -179,7 +165,6 @@ export function nodeServices(tables: Tables, nameOrId: string): QueryResult<Node
       return (isByName ? own : undefined) ?? tableIndex(now, 'nodes', 'services');
     },
     topics: nodeTopics(nameOrId, record),
-    indexTopics: tableTopics('nodes', 'services'),
   };
 }
 

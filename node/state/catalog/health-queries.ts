@@ -9,13 +9,7 @@ import type { InstanceRecord, NodeRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';
 import { type Topic, topic } from '../topics.ts';
 import type { NodeMeta, ServiceKind } from './catalog-queries.ts';
-import {
-  hasMeta,
-  instancesIndex,
-  instancesIndexTopics,
-  instancesOf,
-  instancesTopic,
-} from './catalog-queries.ts';
+import { hasMeta, instancesIndex, instancesOf, instancesTopic } from './catalog-queries.ts';
 import { checksOn, PASSING, passes } from './checks.ts';
 
 /** All checks on a node, ordered by check ID. */
@@ -65,7 +59,6 @@ export function* serviceHealth(
     value,
     indexOf: instancesIndex(service, kind, 'health'),
     topics: [instancesTopic(service, kind)],
-    indexTopics: instancesIndexTopics(tables, service, kind),
     weightBytes: 120 * value.length,
   };
 }

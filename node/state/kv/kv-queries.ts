@@ -8,7 +8,7 @@ import { byteText, fromByteText, keysFrom } from '../collections/byte-text.ts';
 import { packedLength, packedToBase64 } from '../collections/packed-bytes.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { KvRecord } from '../records.ts';
-import { reapedIndex, tableIndex, tableTopics } from '../table-indexes.ts';
+import { reapedIndex, tableIndex } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 
@@ -20,7 +20,6 @@ export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
     value: record === undefined ? [] : [entryOf(record)],
     indexOf: (now) => record?.modifyIndex ?? tableIndex(now, 'kvs'),
     topics: [topic.kvKey(key)],
-    indexTopics: record === undefined ? tableTopics('kvs') : [],
     weightBytes: record === undefined ? ENTRY_WEIGHT_BYTES : weightOf(record),
   };
 }
@@ -92,8 +91,8 @@ function* changesUnder(
   tables: Tables,
   prefix: string,
   newestEntry: number,
-): Steps<Pick<QueryResult<unknown>, 'indexOf' | 'indexTopics' | 'topics'>> {
-  const ofTable = { indexOf: (now: Tables) => tableIndex(now, 'kvs'), indexTopics: tableTopics('kvs') };
+): Steps<Pick<QueryResult<unknown>, 'indexOf' | 'topics'>> {
+  const ofTable = { indexOf: (now: Tables) => tableIndex(now, 'kvs') };
   if (prefix === '') return { ...ofTable, topics: [topic.kvTree(prefix)] };
   let newest = newestEntry;
   yield* tables.tombstones.scanInSteps(keysFrom(byteText(prefix)), (deletedAt) => {
@@ -103,7 +102,6 @@ function* changesUnder(
     ? { ...ofTable, topics: [topic.kvTree(nearestFolder(tables, prefix))] }
     : {
         indexOf: (now) => Math.max(newest, reapedIndex(now)),
-        indexTopics: [topic.reaped],
         topics: [topic.kvTree(prefix)],
       };
 }

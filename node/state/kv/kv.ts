@@ -209,10 +209,7 @@ export function reapTombstones(change: Change, upToIndex: number): void {
     }
   });
   removeUpTo(undefined);
-  if (newest > 0) {
-    raiseReaped(tables, newest);
-    change.watches.touch(topic.reaped);
-  }
+  if (newest > 0) raiseReaped(tables, newest);
   for (const [key, { untilMs }] of tables.lockDelays.snapshot().entries())
     if (untilMs <= nowMs || untilMs - nowMs > MAX_LOCK_DELAY_MS) tables.lockDelays.delete(key);
 }

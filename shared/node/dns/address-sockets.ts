@@ -25,7 +25,7 @@ export interface AddressSocketsOptions {
 
 const MAX_INTERFACE_ADDRESSES = 256;
 const MAX_LOOPBACK_ALIASES = 64;
-/** Closes the sockets of removed addresses, and finds those that another thread or process has already bound. */
+/** Closes the sockets of removed addresses, and finds those that another process has already bound. */
 const POLL_MS = 30_000;
 /** Queries can wait in the wildcard socket's buffer while their address is bound. */
 const RECENT_MS = 1000;

@@ -24,13 +24,11 @@ export type DnsServerLimits = TcpLimits & UdpLimits;
 export interface DnsServer {
   /** The bound endpoints, in the order of the configured addresses. */
   readonly addresses: readonly { readonly address: string; readonly port: number }[];
-  /** Closes the UDP sockets so that other listeners can bind the same addresses. */
-  closeUdp(): Promise<void>;
   /** Stops listening, drops connections, and resolves when everything is closed. Idempotent. */
   close(): Promise<void>;
 }
 
-export const DEFAULT_DNS_SERVER_LIMITS: DnsServerLimits = {
+const DEFAULT_DNS_SERVER_LIMITS: DnsServerLimits = {
   maxConnections: 1024,
   idleTimeoutMs: 8000,
   maxPipelined: 128,
@@ -44,7 +42,6 @@ const PORT_ATTEMPTS = 20;
 interface Bound {
   readonly address: string;
   readonly port: number;
-  closeUdp(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -69,9 +66,6 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   }
   return {
     addresses: bound.map(({ address, port }) => ({ address, port })),
-    async closeUdp() {
-      await Promise.all(bound.map((listener) => listener.closeUdp()));
-    },
     close,
   };
 }
@@ -84,7 +78,6 @@ async function bindBoth(address: string, options: DnsServerOptions, limits: DnsS
       return {
         address,
         port: udp.port,
-        closeUdp: udp.close,
         close: async () => {
           await Promise.all([udp.close(), tcp.close()]);
         },

@@ -24,8 +24,6 @@ export interface UdpOptions {
   readonly limits: UdpLimits;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Sets SO_REUSEPORT, so that several listeners share the queries to one address. */
-  readonly reusePort?: boolean;
 }
 
 export interface UdpListener {
@@ -49,10 +47,10 @@ const SHARED_PORT = process.platform === 'linux' ? { reusePort: true } : { reuse
 
 /** @throws the `dgram` error if the address cannot be bound */
 export async function listenUdp(address: string, port: number, options: UdpOptions): Promise<UdpListener> {
-  const { clock, log, reusePort = false } = options;
+  const { clock, log } = options;
   const bound = listenAddress(address);
   const isWildcard = parseIp(bound)?.every((byte) => byte === 0) === true;
-  const socket = await bindSocket(bound, port, isWildcard ? SHARED_PORT : { reusePort }, log);
+  const socket = await bindSocket(bound, port, isWildcard ? SHARED_PORT : {}, log);
   const boundPort = socket.address().port;
   const responder = createResponder(options, socket.getRecvBufferSize() / BUFFER_BYTES_PER_QUERY);
   const open = async (local: string) => responder.serve(await bindSocket(local, boundPort, SHARED_PORT, log));

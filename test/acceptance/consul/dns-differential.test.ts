@@ -219,8 +219,7 @@ describe.runIf(consul !== undefined)('DNS beside Consul', () => {
       log: silentLogger,
     });
     reference = serverAt((await start('', consul)).dnsPort);
-    const plain = await start('performance { http_threads = 0 }');
-    const threaded = await start('performance { http_threads = 1 }');
+    const plain = await start('');
     const [port] = await freePorts(1);
     const gateway = await startTestGateway(plain.url, {
       GATEWAY_DNS_LISTEN: `127.0.0.1:${port}`,
@@ -229,7 +228,6 @@ describe.runIf(consul !== undefined)('DNS beside Consul', () => {
     });
     processes.push(gateway.process);
     servers.agent = serverAt(plain.dnsPort);
-    servers.threads = serverAt(threaded.dnsPort);
     servers.gateway = serverAt(port);
     servers.https = dohServerAt(gateway.url);
   });

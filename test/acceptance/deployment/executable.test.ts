@@ -64,7 +64,7 @@ describe.runIf(process.platform === 'linux')('the executable', () => {
 
   test.runIf(hasTool('strace'))('neither needs nor looks for a file near it', async () => {
     const traced = (log: string) => ['strace', '-Df', '--seccomp-bpf', '--trace=%file', '-o', log, program];
-    const agent = await startAgent(traced('agent.log'), ['-hcl=performance { http_threads = 1 }']);
+    const agent = await startAgent(traced('agent.log'));
     await expectToStoreKeys(agent);
     const gateway = `127.0.0.1:${(await freePorts(1))(0).http}`;
     start([...traced('gateway.log'), 'gateway', `-nodes=${agent}`, `-listen=${gateway}`, '-processes=1']);

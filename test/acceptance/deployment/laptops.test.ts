@@ -10,8 +10,7 @@ import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { canUseNamespaces } from '../../e2e/tools.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
-/** Unit tests that start HTTP or DNS threads, or that use sockets and mention another loopback address. */
-const USES_THREADS = /\bthreads(: [1-9]| = )/;
+/** Unit tests that use sockets and mention another loopback address. */
 const USES_SOCKETS = /node:(net|dgram)'|pool-fixture/;
 const OTHER_LOOPBACK = /'127\.0\.0\.(?!1\b)/;
 
@@ -33,30 +32,21 @@ test('scripts use no syntax that cmd.exe lacks, unless they need Linux', () => {
   expect(portable.filter((script) => /['$`;*\\]|(^|&& )(\w+=|\.\/|rm |cp )/.test(script))).toEqual([]);
 });
 
-test.runIf(canUseNamespaces()).each(['darwin', 'win32'])(
-  '%s: npm start works without the configured threads',
-  async (platform) => {
-    const folder = temporaryFolder();
-    onTestFinished(() => folder.remove());
-    const log = join(folder.path, 'agent.log');
-    const flags = ['-data-dir=data', `-log-file=${log}`, '-hcl=performance { http_threads = 1 }'];
-    const start = imitating(platform, folder.path, join(ROOT, 'launch/start.ts'), ...flags);
-    await eventually(() => start.output() !== '', 'the start');
-    expect(start.output()).toContain('Proconsul is running');
-    await expect.poll(() => readFileSync(log, 'utf8')).toMatch(/WARN.*Ignoring performance\.http_threads/);
-  },
-);
+test.runIf(canUseNamespaces()).each(['darwin', 'win32'])('%s: npm start works', async (platform) => {
+  const folder = temporaryFolder();
+  onTestFinished(() => folder.remove());
+  const start = imitating(platform, folder.path, join(ROOT, 'launch/start.ts'), '-data-dir=data');
+  await eventually(() => start.output() !== '', 'the start');
+  expect(start.output()).toContain('Proconsul is running');
+});
 
-test.runIf(canUseNamespaces())(
-  'darwin: the unit tests that depend on threads or addresses pass',
-  async () => {
-    const files = globSync('{gateway,node,shared}/**/*.test.ts', { cwd: ROOT }).filter((file) => {
-      const source = readFileSync(join(ROOT, file), 'utf8');
-      return USES_THREADS.test(source) || (USES_SOCKETS.test(source) && OTHER_LOOPBACK.test(source));
-    });
-    expect(files).toContain('node/http/workers/workers.test.ts');
-    const flags = ['--project=unit', '--tags-filter=!long', '--maxWorkers=1', '--reporter=dot'];
-    const vitest = imitating('darwin', ROOT, 'node_modules/vitest/vitest.mjs', 'run', ...flags, ...files);
-    expect((await vitest.exited).code, vitest.output()).toBe(0);
-  },
-);
+test.runIf(canUseNamespaces())('darwin: the unit tests that depend on addresses pass', async () => {
+  const files = globSync('{gateway,node,shared}/**/*.test.ts', { cwd: ROOT }).filter((file) => {
+    const source = readFileSync(join(ROOT, file), 'utf8');
+    return USES_SOCKETS.test(source) && OTHER_LOOPBACK.test(source);
+  });
+  expect(files).not.toEqual([]);
+  const flags = ['--project=unit', '--tags-filter=!long', '--maxWorkers=1', '--reporter=dot'];
+  const vitest = imitating('darwin', ROOT, 'node_modules/vitest/vitest.mjs', 'run', ...flags, ...files);
+  expect((await vitest.exited).code, vitest.output()).toBe(0);
+});

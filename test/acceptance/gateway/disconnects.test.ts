@@ -52,14 +52,12 @@ beforeAll(async () => {
   const settings = {
     primary_datacenter: 'dc1',
     acl: { enabled: true, default_policy: 'deny', tokens },
-    performance: { http_threads: 0 },
   };
   cluster = await startCluster({
     servers: 3,
     clients: 1,
     token: TOKEN,
     settings,
-    flagsOf: (name) => (name === 'server3' ? ['-hcl=performance { http_threads = 1 }'] : []),
     env: { NODE_OPTIONS: `--expose-gc --import=${import.meta.resolve('./disconnects/report-memory.ts')}` },
     gatewayEnv: { GATEWAY_TOKEN: TOKEN },
     onOutput(name, text) {
@@ -109,7 +107,6 @@ test.skipIf(prometheusProgram === undefined || !hasTool('curl'))(
         .poll(() => measureMb(member), { message: member.name, interval: 1000 })
         .toBeLessThan(before[index] + MAX_GROWTH_MB);
       expect(await cluster.call(member, `health/service/${LARGE}`)).toHaveLength(200);
-      expect(member.process.output()).not.toContain('thread failed');
     }
   },
 );

@@ -53,7 +53,7 @@ async function withAgent(use, hcl = '') {
     ],
     `-hcl=ports { http = ${ports.http}, dns = -1, server = ${ports.server}, serf_lan = ${ports.serfLan}, serf_wan = ${ports.serfWan} }`,
     `-hcl=acl { enabled = true, default_policy = "deny", enable_token_persistence = true, tokens { initial_management = "${TOKEN}" } }`,
-    `-hcl=performance { http_threads = 0, raft_multiplier = 1 } ${hcl}`,
+    `-hcl=performance { raft_multiplier = 1 } ${hcl}`,
   ];
   const config = buildConfig(loadConfig(parseFlags(flags, AGENT_FLAGS)), realHostFacts());
   const lines: string[] = [];

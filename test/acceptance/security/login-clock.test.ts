@@ -22,7 +22,6 @@ test('a token from a login keeps its TTL when the clock is corrected', async () 
     '-dev',
     `-hcl=ports { http = ${ports.http}, dns = -1, server = ${ports.server}, serf_lan = ${ports.serfLan}, serf_wan = ${ports.serfWan} }`,
     `-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = "${TOKEN}" } }`,
-    '-hcl=performance { http_threads = 0 }',
   ];
   let behindMs = 0;
   const agent = await createAgent({

@@ -29,7 +29,7 @@ const watch = (service: number) => `/v1/health/service/s${service}?index=999999&
 /** Where the limit is not enforced, it is configured, with the heap that Node.js would choose. */
 async function start(
   via: string,
-  { bytes = 512 * MIB, isEnforced = true, threads = 0, servers = 1, heap = { percent: 50, flag: '' } } = {},
+  { bytes = 512 * MIB, isEnforced = true, servers = 1, heap = { percent: 50, flag: '' } } = {},
 ) {
   const cgroup = isEnforced ? createMemoryCgroup(bytes) : undefined;
   const maxBytes = Math.max(bytes, 512 * MIB);
@@ -61,7 +61,7 @@ async function start(
     servers,
     isSecured: true,
     hasGateway: false,
-    settings: { limits, performance: { http_threads: threads } },
+    settings: { limits },
   });
   const [server] = cluster.servers;
   for (const each of cluster.servers.slice(1)) each.start();
@@ -186,7 +186,7 @@ describe.runIf(process.platform === 'linux').each(['a gateway', 'an agent'])('%s
   });
 
   test('keeps a configured limit, at which idle connections make room', async () => {
-    const target = await start(via, { bytes: 128 * MIB, isEnforced: false, threads: 2 });
+    const target = await start(via, { bytes: 128 * MIB, isEnforced: false });
     await target.http1(1900, () => watch(0));
     await expectFull(target);
     target.closeAll();

@@ -88,7 +88,6 @@ async function start(via: string) {
         http_max_conns_per_client: 0,
         ...(!cgroup && via !== 'a gateway' && { memory_max_bytes: LIMIT_BYTES }),
       },
-      performance: { http_threads: via === 'a server with threads' ? 2 : 0 },
     },
   });
   const agent = cluster.agents.at(-1);
@@ -144,7 +143,7 @@ async function checksumOf([status, headers, body]): Promise<string> {
 }
 
 const [HTTP1, HTTP2] = ['HTTP/1.1', 'HTTP/2'];
-const VIAS = ['a gateway', 'a server', 'a server with threads', 'a client agent'];
+const VIAS = ['a gateway', 'a server', 'a client agent'];
 const CASES = VIAS.flatMap((via, v) =>
   Object.entries(ROWS).flatMap(([name, { isFull }], n) => {
     if (isFull) return v < 2 ? [[via, name, HTTP1]] : [];

@@ -10,7 +10,7 @@ import { startTestGateway, type TestGateway } from '../../e2e/gateway-process.ts
 import { createToken, putJson, useSecuredCluster } from '../../e2e/security.ts';
 import { TOKENS } from '../../secured-config.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 const ADDRESS = '192.0.2.77';
 const READ_ALL = ['service', 'node', 'key'].map((kind) => `${kind}_prefix "" { policy = "read" }`).join('\n');

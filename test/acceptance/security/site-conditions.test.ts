@@ -64,7 +64,6 @@ beforeAll(async () => {
     bootstrap: true,
     client_addr: '0.0.0.0 [::1]',
     ports: { http, https, dns, server, serf_lan: serf, serf_wan: -1 },
-    performance: { http_threads: 1 },
     telemetry: { dogstatsd_addr: `unix://${statsSocket}` },
   });
   startAgent('client', {

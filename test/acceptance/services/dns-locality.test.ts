@@ -1,4 +1,4 @@
-/** Zone-aware DNS on a secured cluster: at a server with DNS threads, and at a gateway. */
+/** Zone-aware DNS on a secured cluster: at a server and at a gateway. */
 
 import { afterAll, expect, test } from 'vitest';
 import type { LocalProcess } from '../../../launch/process.ts';
@@ -9,7 +9,7 @@ import { putJson, useSecuredCluster } from '../../e2e/security.ts';
 import { dig, hasTool } from '../../e2e/tools.ts';
 import { TOKENS } from '../../secured-config.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 const folder = temporaryFolder();
 const processes: LocalProcess[] = [];

@@ -12,15 +12,15 @@ const HOST = `pc-dns-${process.pid}`;
 const CLIENT = `${HOST}-client`;
 
 const LISTENERS = [
-  { name: 'an agent on 0.0.0.0', port: 8600, args: agentArgs(0, '0.0.0.0', 0) },
-  { name: 'an agent with DNS threads on ::', port: 8601, args: agentArgs(1, '::', 2) },
+  { name: 'an agent on 0.0.0.0', port: 8600, args: agentArgs(0, '0.0.0.0') },
+  { name: 'an agent on ::', port: 8601, args: agentArgs(1, '::') },
   { name: 'a gateway on 0.0.0.0', port: 8602, args: gatewayArgs(2, '0.0.0.0', 1) },
   { name: 'two gateway processes on ::', port: 8603, args: gatewayArgs(3, '[::]', 2) },
 ];
 
-function agentArgs(i: number, address: string, threads: number): string[] {
+function agentArgs(i: number, address: string): string[] {
   const ports = `ports { http = 850${i} dns = 860${i} server = 830${i} serf_lan = 831${i} serf_wan = 832${i} }`;
-  const hcl = `${ports} addresses { dns = "${address}" } performance { http_threads = ${threads} }`;
+  const hcl = `${ports} addresses { dns = "${address}" }`;
   return [AGENT_PROGRAM, 'agent', '-dev', '-node=n1', '-bind=127.0.0.1', `-hcl=${hcl}`];
 }
 
@@ -120,7 +120,7 @@ describe.runIf(canUseNamespaces() && hasTool('dig'))('a wildcard listener', () =
   });
 
   test('refuses a port that another agent holds, and warns about nothing', async () => {
-    const args = [...agentArgs(4, '0.0.0.0', 0), '-hcl=ports { dns = 8600 }'];
+    const args = [...agentArgs(4, '0.0.0.0'), '-hcl=ports { dns = 8600 }'];
     const second = startProcess({ name: 'second', args, wrapper: ['ip', 'netns', 'exec', HOST] });
     processes.push(second);
     expect(await second.exited).toMatchObject({ code: 1 });

@@ -15,7 +15,7 @@ test('the CLI connects to the socket, which has the configured ownership', async
   const owner = isRoot ? 'user = "nobody" group = "4711"' : '';
   const agent = await startAgent(folder.path, 'local', [
     ...['-server', '-bootstrap', '-hcl'],
-    `addresses { http = "unix://${path}" } unix_sockets { mode = "0660" ${owner} } performance { http_threads = 1 }`,
+    `addresses { http = "unix://${path}" } unix_sockets { mode = "0660" ${owner} }`,
   ]);
   try {
     const members = await eventually(async () => {

@@ -11,7 +11,7 @@ import type { LocalCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 let pool: LocalCluster;
 let client: Client;

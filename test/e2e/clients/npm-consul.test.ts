@@ -7,7 +7,7 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { TOKENS } from '../../secured-config.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 /** The client returns undefined for a `false` response from any server. */
 const NO = undefined;

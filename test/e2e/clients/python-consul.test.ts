@@ -11,7 +11,7 @@ import { TOKENS } from '../../secured-config.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 import { findPythonConsul } from '../tools.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 const SCRIPT = fileURLToPath(new URL('python/consul_steps.py', import.meta.url));
 const STEPS = [

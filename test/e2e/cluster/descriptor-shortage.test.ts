@@ -56,7 +56,6 @@ describe.runIf(canRun)('with too few file descriptors', () => {
     useOpenCluster();
     cluster = new LocalCluster();
     await cluster.add({ servers: 3, clients: 1, isSecured: true });
-    cluster.servers[1].settings.performance = { http_threads: 2 };
     for (const agent of cluster.agents) agent.start([], LIMITED);
     await cluster.waitForAgents();
     await Promise.all(cluster.agents.map((agent) => crowd(agent)));

@@ -9,7 +9,7 @@ import { requestText } from '../../../shared/testing/request.ts';
 import { pace } from '../../timing.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 const WRITERS = 6;
 const FAULTS_EACH = 2;

@@ -12,7 +12,7 @@ import { request } from '../../../shared/testing/request.ts';
 import { TOKENS } from '../../secured-config.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 let pool: LocalCluster;
 let gateway: string;

@@ -6,7 +6,7 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { request } from '../../../shared/testing/request.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 let pool: LocalCluster;
 

@@ -11,7 +11,7 @@ import { requestText } from '../../../shared/testing/request.ts';
 import { startTestGateway, type TestGateway } from '../gateway-process.ts';
 import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 
-useSecuredCluster({ httpThreads: true });
+useSecuredCluster();
 
 let pool: LocalCluster;
 let gateways: TestGateway[];

@@ -15,7 +15,7 @@ beforeAll(async () => {
     servers: 1,
     clients: 1,
     isSecured: true,
-    settings: { consumer_report_interval: '1s', performance: { http_threads: 1 } },
+    settings: { consumer_report_interval: '1s' },
     gatewayEnv: { GATEWAY_PROCESSES: '1', GATEWAY_CONSUMER_REPORT_INTERVAL: '1s' },
   });
 });

@@ -23,7 +23,7 @@ const WATCH = '/v1/catalog/services?index=999999&wait=10m';
 const NO_BYTES = new Uint8Array(0);
 const padding = (bytes: number) => 'x'.repeat(bytes);
 
-async function start({ threads = 0, hasGateway = false, isSecured = true } = {}) {
+async function start({ hasGateway = false, isSecured = true } = {}) {
   const cluster = await startCluster({
     servers: 1,
     isSecured,
@@ -31,7 +31,7 @@ async function start({ threads = 0, hasGateway = false, isSecured = true } = {})
     env: { NODE_OPTIONS: '--max-old-space-size=160 --max-semi-space-size=8' },
     gatewayEnv: { GATEWAY_PROCESSES: '1' },
     // Stands for callers at many addresses.
-    settings: { limits: { http_max_conns_per_client: 0 }, performance: { http_threads: threads } },
+    settings: { limits: { http_max_conns_per_client: 0 } },
   });
   onTestFinished(() => cluster.stop());
   return cluster;
@@ -160,7 +160,6 @@ describe.runIf(process.platform === 'linux')('under a memory cap', () => {
 
   test.each([
     ['an agent', {}],
-    ["an agent's thread", { threads: 1 }],
     ['a gateway', { hasGateway: true }],
   ])('%s bounds complete, pipelined, incomplete and HTTP/2 heads', async (_, options) => {
     const cluster = await start(options);

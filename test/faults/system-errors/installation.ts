@@ -18,8 +18,8 @@ export interface Program {
   start(): void;
 }
 
-/** Threads and worker processes are replaced, so only the log shows that they have crashed. */
-const CRASH = /worker thread failed|^Node\.js v\d/m;
+/** Worker processes are replaced, so only the log shows that they have crashed. */
+const CRASH = /^Node\.js v\d/m;
 
 export async function install(build: Build, cleanup: AsyncDisposableStack) {
   const peers = await startPeers(cleanup);
@@ -50,10 +50,10 @@ export async function install(build: Build, cleanup: AsyncDisposableStack) {
   };
   // With two servers, every write needs both to have recovered.
   const server = await addAgent('server1', {
-    ...serverSettings(path('backups'), peers, 1),
+    ...serverSettings(path('backups'), peers),
     ports: { https },
   });
-  await addAgent('server2', serverSettings(path('backups'), peers, 0));
+  await addAgent('server2', serverSettings(path('backups'), peers));
   const client = await addAgent('client', clientSettings(cluster.folder, peers));
 
   const gatewayEnv = (name: string, dnsPort: number) => ({
@@ -172,13 +172,13 @@ function agentSettings(logPrefix: string, peers: Peers): object {
   };
 }
 
-function serverSettings(backups: string, peers: Peers, threads: number): object {
+function serverSettings(backups: string, peers: Peers): object {
   return {
     server: true,
     bootstrap_expect: 2,
     raft_snapshot_threshold: 20,
     raft_snapshot_interval: '1s',
-    performance: { http_threads: threads, raft_multiplier: 2 },
+    performance: { raft_multiplier: 2 },
     snapshot_agent: {
       snapshot: { interval: '1s', retain: 2 },
       backup_destinations: { local_storage: [{ path: backups }] },

@@ -114,25 +114,6 @@ export const BUGS: readonly ReadBug[] = [
     'this.#read(endpoint, args, { ...options, ...blocking })',
     'blocking ? new Promise(() => {}) : this.#read(endpoint, args, options)',
   ]),
-  real(
-    'worker-response-not-validated',
-    'worker responses',
-    /server\d default /,
-    ['node/http/workers/response-cache.ts', ' || !entry.isValid()', ''],
-    ['node/http/workers/response-cache.ts', 'const TTL_MS = 1000;', 'const TTL_MS = 60_000;'],
-  ),
-  real(
-    'worker-body-not-compared',
-    'worker bodies',
-    /server\d default /,
-    ['node/http/workers/shared-bodies.ts', ' && Buffer.compare(same, body) === 0', ''],
-    ['node/http/workers/shared-bodies.ts', 'crc32(body)', '0'],
-  ),
-  real('worker-read-not-validated', 'worker reads', /server\d dns /, [
-    'node/agent/dns/read-cache.ts',
-    'isValid?.() !== true',
-    'isValid === undefined',
-  ]),
   simulated('service-records-outlive-result', 'service records', / dns /, [
     'shared/dns/service-answer.ts',
     'context.rendered.sampler(entries, form,',

@@ -96,21 +96,6 @@ export const HIT_COUNTERS: readonly HitCounter[] = [
     'return followed as',
     'followed !== undefined',
   ]),
-  counter('worker responses', 'HTTP worker responses', 'processes', [
-    'node/http/workers/response-cache.ts',
-    'write(entry);',
-    'true',
-  ]),
-  counter('worker bodies', 'HTTP worker bodies', 'processes', [
-    'node/http/workers/shared-bodies.ts',
-    'if (same !== undefined &&',
-    'same !== undefined',
-  ]),
-  counter('worker reads', 'DNS worker reads', 'processes', [
-    'node/agent/dns/read-cache.ts',
-    'return { meta: { ...meta, lastContactMs',
-    'true',
-  ]),
   counter('service records', 'Rendered DNS records', 'simulator', [
     'shared/dns/resolver-context.ts',
     'if (cached !== undefined) return cached;',

@@ -12,7 +12,7 @@ import { HIT_COUNTERS } from './caches.ts';
 export const UNCACHED_HEADER = 'x-test-uncached';
 
 export interface Instrumentation {
-  /** Receives one line for each cache that has a hit, from every process and thread. */
+  /** Receives one line for each cache that has a hit, from every process. */
   readonly hitsFile: string;
   readonly bug: string | undefined;
 }
@@ -35,11 +35,6 @@ const BYPASS: readonly Edit[] = [
       return chain(runner.find({ handler, args, view }, ''), (found) => new CachedResult(found.result, found.index, hooks));
     }
     return chain(this.#entryOf({ handler, args, view }, requester), ({ result }) => result);`,
-  },
-  {
-    file: 'node/http/workers/http-thread.ts',
-    find: '? shared(body) : body;',
-    replace: `&& !head.toLowerCase().includes('${UNCACHED_HEADER}') ? shared(body) : body;`,
   },
   {
     file: 'node/http/cached-read.ts',

@@ -1,4 +1,4 @@
-/** Instruments an agent or gateway process and its worker threads, through `--import`. */
+/** Instruments an agent or gateway process, through `--import`. */
 
 import { instrument } from './instruments.ts';
 

@@ -1,4 +1,4 @@
-/** Runs the workload on real processes, for the worker threads, compression and the gateway's wire protocol. */
+/** Runs the workload on real processes, for compression and the gateway's wire protocol. */
 
 import { fileURLToPath } from 'node:url';
 import { partsOf } from '../../../gateway/adapters/node/lazy-messages.ts';
@@ -33,7 +33,7 @@ export async function inProcesses(
   process.env.NODE_OPTIONS = `--import=${import.meta.resolve('./preload.ts')}`;
   process.env.PROCONSUL_INSTRUMENTATION = JSON.stringify(instrumentation);
   const settings = {
-    performance: { http_threads: 1, raft_multiplier: 10 },
+    performance: { raft_multiplier: 10 },
     limits: { http_max_conns_per_client: 5000 },
   };
   for (let i = 1; i <= serverCount; i++) await cluster.agent(`server${i}`, settings);

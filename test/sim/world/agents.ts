@@ -3,7 +3,6 @@
 import { AgentTokens } from '../../../node/acl/agent-tokens.ts';
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
 import { AgentCache } from '../../../node/cache/agent-cache.ts';
-import { CacheValidity } from '../../../node/cache/cache-validity.ts';
 import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
@@ -32,7 +31,6 @@ import type { Host } from './host.ts';
 import { HTTP_PORT, type HttpNetwork } from './http.ts';
 import type { PoolOracle } from './pool-view.ts';
 import type { SocketNetwork } from './sockets.ts';
-import { wholeMs, withWorkerCache } from './worker-cache.ts';
 
 /** The context shared by all agents of a simulation. */
 export interface SimulationContext {
@@ -52,8 +50,6 @@ export interface RaftSizes {
   readonly snapshotIntervalMs: number;
   readonly trailingLogs: number;
   readonly maxEntriesPerAppend: number;
-  /** Whether servers have the response cache of an HTTP worker thread. */
-  readonly hasThreads?: boolean;
 }
 
 export interface ServerObserver {
@@ -102,8 +98,6 @@ export class ServerAgent {
   isReady = false;
   /** The CPU time that each command takes. */
   commandMs = 0;
-  /** The responses that came from a worker thread's cache. */
-  cacheHits = 0;
 
   constructor(host: Host, context: SimulationContext, observer: ServerObserver, expect: number) {
     this.host = host;
@@ -151,10 +145,8 @@ export class ServerAgent {
     this.isReady = false;
     const tags = { ...serverTags(this.peer.id, RPC_PORT, this.#expect), ...httpTag(host) };
     const lan = oracle.join(host, member(host, tags));
-    const cacheValidity = sizes.hasThreads ? new CacheValidity(wholeMs(env.clock)) : undefined;
     const server = createServer({
       ...CONFIG,
-      cacheValidity,
       nodeName: host.name,
       nodeId: this.peer.id,
       bindAddress: host.ip,
@@ -201,9 +193,7 @@ export class ServerAgent {
             this.#observer.failed(this, new Error('state: the comparison of replicas raised an alarm'));
         });
         const core = { backend: server, callers: server.callers };
-        const main = dispatcherOf(host, core, lan, env, this.#context);
-        const onHit = () => void this.cacheHits++;
-        http.listen(host, cacheValidity ? withWorkerCache(main, cacheValidity, env.clock, onHit) : main);
+        http.listen(host, dispatcherOf(host, core, lan, env, this.#context));
       },
       (error: unknown) => {
         if (host.incarnation === incarnation)

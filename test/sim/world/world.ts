@@ -69,7 +69,6 @@ export interface WorldResult {
   readonly lockHolds: number;
   readonly orderedReads: number;
   readonly denials: number;
-  readonly workerCacheHits: number;
   readonly terms: number;
   readonly statesCompared: number;
   readonly steps: number;
@@ -238,7 +237,6 @@ class World implements ServerObserver {
       lockHolds: this.#holds.length,
       orderedReads: this.#reads.length,
       denials: this.#recorder.denials.count,
-      workerCacheHits: this.#servers.reduce((sum, { cacheHits }) => sum + cacheHits, 0),
       terms: this.#invariants.termCount,
       statesCompared: this.#states.compared,
       steps: this.#steps,
@@ -281,7 +279,6 @@ class World implements ServerObserver {
       snapshotIntervalMs: pick(200, 1000),
       trailingLogs: pick(0, 10, 1000),
       maxEntriesPerAppend: pick(1, 4, 64),
-      hasThreads: this.#random.next() < 0.5,
     };
   }
 

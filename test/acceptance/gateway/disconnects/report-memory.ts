@@ -1,4 +1,4 @@
-/** A preload: on SIGUSR2 the process collects its garbage, and prints the megabytes that its main thread retains. */
+/** A preload: on SIGUSR2 the process collects its garbage, and prints the megabytes that it retains. */
 
 process.on('SIGUSR2', () => {
   // The second collection waits until the first has released its buffers.
