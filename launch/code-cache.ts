@@ -12,7 +12,7 @@ import { crc32 } from 'node:zlib';
 /** A cache file starts with a CRC-32 of the source and the bytecode, because V8 verifies neither. */
 const CHECKSUM_BYTES = 4;
 /** Modules that the agent imports by name but does not need in order to start. */
-const DEFERRED = /^(?:re2js|@noble\/.*|node:(?:\w+\/promises|stream\/consumers))$/;
+const DEFERRED = /^(?:re2js.*|@noble\/.*|node:(?:\w+\/promises|stream\/consumers))$/;
 
 /**
  * @param directory holds one file per bundle; undefined disables the cache

@@ -10,6 +10,8 @@ import type { Runtime } from '../../services.ts';
 import { STORE_BYTES } from './backends.ts';
 
 const REDIS_TIMEOUT_MS = 500;
+const RETRY_STEP_MS = 50;
+const MAX_RETRY_DELAY_MS = 2000;
 
 export function openRedis(
   url: string,
@@ -18,6 +20,9 @@ export function openRedis(
 ): Pick<Runtime, 'sharedState' | 'sharedBuckets' | 'redis'> {
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   const client = new Redis(url, {
+    // Some proxies refuse the handshake of RESP3, and no command needs it.
+    protocol: 2,
+    retryStrategy: (attempts) => Math.min(attempts * RETRY_STEP_MS, MAX_RETRY_DELAY_MS),
     enableOfflineQueue: false,
     maxRetriesPerRequest: 1,
     commandTimeout: REDIS_TIMEOUT_MS,

@@ -1,9 +1,10 @@
 import { RE2JS } from 're2js';
-import { expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Node } from '../../../shared/model/catalog.ts';
 import { compileFilter } from './apply.ts';
-import { compileGroups, compilePattern } from './pattern.ts';
+import { compilePattern } from './pattern.ts';
 import { patternCost } from './pattern-cost.ts';
+import { compileGroups, refuseCostlyGroups } from './template-pattern.ts';
 
 test.each([
   '^(web|db)-[0-9]{1,3}\\.example\\.com$',
@@ -26,8 +27,74 @@ test('a pattern that compiles slowly to a small program is refused, unless it is
   expect(compileGroups(source)('x'.repeat(32))).toEqual(['x'.repeat(32)]);
 });
 
+test('deep nesting around many alternatives is refused before it is parsed', () => {
+  const source = `${'(?:'.repeat(900)}${'ab|'.repeat(3000)}a${'|xy)'.repeat(900)}`;
+  expect(() => refuseCostlyGroups(source)).toThrow('expression too large');
+});
+
+const filterOf = (pattern, count) => Array(count).fill(`Node matches \`${pattern}\``).join(' or ');
+
 test("a filter's patterns are limited together, and many ordinary ones are accepted", () => {
-  const filterOf = (pattern, count) => Array(count).fill(`Node matches \`${pattern}\``).join(' or ');
   expect(() => compileFilter(Node, filterOf('a{1000}', 50))).toThrow('too large together');
   expect(compileFilter(Node, filterOf('^web-[0-9a-f]{12}$', 1000))({ Node: 'web-0123456789ab' })).toBe(true);
+});
+
+describe('one-pass tables', () => {
+  const letter = (i) => String.fromCodePoint(256 + 2 * i);
+  const optional = (count, atom) => Array.from({ length: count }, (_, i) => `${atom(i)}?`).join('');
+  const letters = optional(490, letter);
+  const classes = optional(
+    450,
+    (i) => `[${Array.from({ length: 30 }, (_, j) => letter(30 * i + j)).join('')}]`,
+  );
+
+  /** The tables are typed arrays. Unlike time, their total size is the same on every machine. */
+  function tableBytes(run) {
+    let bytes = 0;
+    onTestFinished(() => vi.unstubAllGlobals());
+    for (const type of [Int32Array, Uint32Array]) {
+      const construct = (_, args) => {
+        const array = new type(...args);
+        bytes += array.byteLength;
+        return array;
+      };
+      vi.stubGlobal(type.name, new Proxy(type, { construct }));
+    }
+    run();
+    return bytes;
+  }
+
+  test('are visible to these tests', () => {
+    expect(tableBytes(() => RE2JS.compile(`^${letters}$`))).toBeGreaterThan(1e6);
+  });
+
+  describe.each([
+    ['optional letters', `^${letters}$`, letter(3)],
+    ['optional classes', `^${classes}$`, letter(31)],
+    ['a repeated Unicode class', '^\\pL{990}$', 'é'.repeat(990)],
+    ['an anchor behind an impossible alternative', `[^\\x00-\\x{10FFFF}]|^${letters}$`, letter(3)],
+    ['optional letters without an anchor', `${letters}$`, letter(3)],
+    ['a repeated Unicode class without an anchor', '\\pL{990}$', 'é'.repeat(990)],
+  ])('are not built for %s', (_, source, text) => {
+    test('in a filter or event', () => {
+      expect(tableBytes(() => expect(compilePattern(source)(text)).toBe(true))).toBeLessThan(500_000);
+    });
+    test('in a template', () => {
+      expect(tableBytes(() => expect(compileGroups(source)(text)).toEqual([text]))).toBeLessThan(500_000);
+    });
+  });
+
+  test.each([`^${letters}$`, `${letters}$`])('are not built for a filter at the limit (%#)', (source) => {
+    expect(tableBytes(() => compileFilter(Node, filterOf(source, 40)))).toBeLessThan(2e6);
+  });
+
+  test.each(['^\\pL{990}$', '\\pL{990}$', '[\\pL\\pN]{990}'])('39 times %s is refused', (source) => {
+    expect(() => compileFilter(Node, filterOf(source, 39))).toThrow('too large together');
+  });
+
+  test('a new template cannot get them through nesting, and a stored one still loads', () => {
+    const source = `^${'(?:'.repeat(998)}a${'){1}'.repeat(998)}b?$`;
+    expect(() => refuseCostlyGroups(source)).toThrow('nests too deeply');
+    expect(compileGroups(source)('ab')).toEqual(['ab']);
+  });
 });

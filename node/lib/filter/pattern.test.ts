@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { randomInt } from '../../../shared/env.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
-import { compileGroups, compilePattern } from './pattern.ts';
+import { compilePattern } from './pattern.ts';
+import { compileGroups } from './template-pattern.ts';
 
 describe('compilePattern', () => {
   it.each([

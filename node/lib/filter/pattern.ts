@@ -3,7 +3,7 @@
  * prevents denial of service through catastrophic backtracking.
  */
 
-import { RE2JS, RE2JSSyntaxException } from 're2js';
+import { RE2JSSyntaxException, RE2Set } from 're2js';
 import { patternCost } from './pattern-cost.ts';
 
 /** `message` is Go's: ``error parsing regexp: missing closing ]: `[` ``. */
@@ -11,17 +11,13 @@ export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
-/**
- * Pattern size limits. In the worst case, each input character visits every instruction and copies every
- * group.
- */
-const MAX_SOURCE_LENGTH = 16_384;
-const MAX_INSTRUCTIONS = 5000;
-const MAX_GROUPS = 32;
+/** Pattern size limits. In the worst case, each input character visits every instruction. */
+export const MAX_SOURCE_LENGTH = 16_384;
+export const MAX_INSTRUCTIONS = 5000;
 /** About 0.1 s. It is far above `MAX_INSTRUCTIONS`, so that an inexact estimate refuses no real pattern. */
 export const MAX_PATTERN_COST = 40_000;
-/** Capture groups are only applied to names, so longer inputs never match. */
-const MAX_GROUPED_LENGTH = 1024;
+/** For the states that matching caches. The library's default is 8 MiB for each of a filter's patterns. */
+const CACHE_BYTES_PER_INSTRUCTION = 1024;
 
 /**
  * @returns a function that tests for a match anywhere in a text, unless the pattern is anchored
@@ -29,8 +25,16 @@ const MAX_GROUPED_LENGTH = 1024;
  */
 export function compilePattern(source: string): (text: string) => boolean {
   refuseCostlyPattern(source);
-  const pattern = compiled(source);
-  return (text) => pattern.test(text);
+  // Unlike `RE2JS.compile`, a set builds no one-pass tables for an anchored pattern. They can take 8 MiB and 70 ms.
+  const set = new RE2Set(RE2Set.UNANCHORED, 0, (patternCost(source) + 2) * CACHE_BYTES_PER_INSTRUCTION);
+  try {
+    set.add(source);
+  } catch (error) {
+    throw error instanceof RE2JSSyntaxException ? syntaxError(error, source) : error;
+  }
+  set.compile();
+  if (set.prog.numInst() > MAX_INSTRUCTIONS) throw tooLarge(source);
+  return (text) => set.match(text).length > 0;
 }
 
 /** @throws PatternError if compiling the pattern would take too long */
@@ -38,36 +42,17 @@ export function refuseCostlyPattern(source: string): void {
   if (source.length > MAX_SOURCE_LENGTH || patternCost(source) > MAX_PATTERN_COST) throw tooLarge(source);
 }
 
-/**
- * Compiles every pattern that any release has stored. Pass a new one to `refuseCostlyPattern` first.
- *
- * @returns a function that returns the whole match followed by each group ('' for unmatched groups)
- * @throws PatternError
- */
-export function compileGroups(source: string): (text: string) => readonly string[] | undefined {
-  const pattern = compiled(source);
-  if (pattern.groupCount() > MAX_GROUPS) throw tooLarge(source);
-  return (text) =>
-    text.length > MAX_GROUPED_LENGTH
-      ? undefined
-      : pattern.exec(text)?.map((group: string | undefined) => group ?? '');
-}
-
-function compiled(source: string): RE2JS {
-  if (source.length > MAX_SOURCE_LENGTH) throw tooLarge(source);
-  try {
-    const pattern = RE2JS.compile(source);
-    if (pattern.programSize() > MAX_INSTRUCTIONS) throw tooLarge(source);
-    return pattern;
-  } catch (error) {
-    if (!(error instanceof RE2JSSyntaxException)) throw error;
-    // If the library reports no fragment, Go reports the whole expression, or '' for a trailing backslash.
-    const place = error.input ?? (error.error.startsWith('trailing') ? '' : source);
-    throw new PatternError(`error parsing regexp: ${error.error}: \`${place}\``);
-  }
+/** Go's error for one of the library. */
+export function syntaxError(
+  { error, input }: Pick<RE2JSSyntaxException, 'error' | 'input'>,
+  source: string,
+): PatternError {
+  // If the library reports no fragment, Go reports the whole expression, or '' for a trailing backslash.
+  const place = input ?? (error.startsWith('trailing') ? '' : source);
+  return new PatternError(`error parsing regexp: ${error}: \`${place}\``);
 }
 
 /** Go's error for an oversized pattern. */
-function tooLarge(source: string): PatternError {
+export function tooLarge(source: string): PatternError {
   return new PatternError(`error parsing regexp: expression too large: \`${source.slice(0, 64)}\``);
 }

@@ -5,7 +5,8 @@ import { metadataProblem } from '../../../shared/catalog/metadata.ts';
 import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
 import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
 import type { PreparedQuery, PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
-import { PatternError, refuseCostlyPattern } from '../../lib/filter/pattern.ts';
+import { PatternError } from '../../lib/filter/pattern.ts';
+import { refuseCostlyGroups } from '../../lib/filter/template-pattern.ts';
 import {
   preparedQueryApply,
   preparedQueryExecute,
@@ -120,7 +121,7 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
 /** Every server would compile the pattern when it applies the entry. The error is the one that apply gives a large pattern. */
 function refuseCostlyTemplate({ Template: template }: PreparedQueryDefinition): void {
   try {
-    if (template.Type !== '') refuseCostlyPattern(template.Regexp);
+    if (template.Type !== '') refuseCostlyGroups(template.Regexp);
   } catch (thrown) {
     if (!(thrown instanceof PatternError)) throw thrown;
     throw refused(`raft apply failed: failed compiling template: Bad Regexp: ${thrown.message}`);

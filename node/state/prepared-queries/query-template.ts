@@ -7,7 +7,8 @@ import {
   QueryService,
 } from '../../../shared/model/prepared-query.ts';
 import { isList, isPlainObject, isStruct, type Schema, text } from '../../../shared/model/schema.ts';
-import { compileGroups, PatternError } from '../../lib/filter/pattern.ts';
+import { PatternError } from '../../lib/filter/pattern.ts';
+import { compileGroups } from '../../lib/filter/template-pattern.ts';
 import { splitTemplate } from '../../lib/interpolation.ts';
 import { Refusal } from '../change.ts';
 import type { RenderTemplate } from '../records.ts';

@@ -8,7 +8,8 @@ import { decodeConfigEntry } from '../../../node/http/config-entry-body.ts';
 import { readJsonBody } from '../../../node/http/json-body.ts';
 import { parseTarget } from '../../../node/http/url-path.ts';
 import { compileFilter } from '../../../node/lib/filter/apply.ts';
-import { compileGroups, compilePattern, refuseCostlyPattern } from '../../../node/lib/filter/pattern.ts';
+import { compilePattern } from '../../../node/lib/filter/pattern.ts';
+import { compileGroups, refuseCostlyGroups } from '../../../node/lib/filter/template-pattern.ts';
 import { splitTemplate } from '../../../node/lib/interpolation.ts';
 import { parseRfc3339 } from '../../../node/lib/rfc-3339.ts';
 import { claimsIn } from '../../../node/server/logins/claims.ts';
@@ -172,7 +173,7 @@ export const TEXT_DECODERS: readonly Decoder[] = [
   { name: 'regular expression', decode: ofText(compilePattern), ...PATTERN_INPUTS },
   {
     name: "a query template's regular expression",
-    decode: ofText((text) => [refuseCostlyPattern(text), compileGroups(text)]),
+    decode: ofText((text) => [refuseCostlyGroups(text), compileGroups(text)]),
     ...PATTERN_INPUTS,
   },
   {
