@@ -179,11 +179,4 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'root, and the programs that .ci/run installs',
     launcher: [...OWN_NETWORK, process.execPath],
   },
-  {
-    name: 'tick-shape',
-    file: 'programs/tick-shape.ts',
-    minutes: 1,
-    summary: 'Whether this version of Node still needs a V8 workaround',
-    isFromSource: true,
-  },
 ];

@@ -6,7 +6,6 @@
  * for itself, and the young generation must be allowed to grow at first, or startup would promote everything.
  */
 
-import { executionAsyncResource } from 'node:async_hooks';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import type { Logger } from '../log.ts';
@@ -39,8 +38,6 @@ const FLAGS: Readonly<Record<string, readonly number[]>> = {
   // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
   // milliseconds. With a large heap, that stalls a leader past the election timeout.
   [EXTERNAL_FLAG]: [NODE_24, NODE_26],
-  // Strings have more than four internal shapes, the default limit, so loops over their characters would be megamorphic.
-  '--max-valid-polymorphic-map-count=10': [NODE_26],
   // With the default threshold, optimizing rarely used functions competes with the first thousands of requests.
   '--invocation-count-for-turbofan=20000': [NODE_26],
 };
@@ -51,7 +48,6 @@ const FLAGS: Readonly<Record<string, readonly number[]>> = {
  */
 export function tuneV8(program: 'agent' | 'gateway'): void {
   const heapBytes = getHeapStatistics().heap_size_limit;
-  keepTickShape();
   for (const flag of wantedFlags())
     if (flag === GROWTH_FLAG) limitYoungGeneration();
     else if (flag === OLD_GROWTH_FLAG && heapBytes < SMALL_HEAP_BYTES)
@@ -117,17 +113,6 @@ function limitYoungGeneration(): void {
     growth = wanted;
   });
   observer.observe({ entryTypes: ['gc'] });
-}
-
-const retained: object[] = [];
-
-/**
- * Retains one entry of the `process.nextTick` queue. Otherwise a full collection of an idle process frees the hidden class
- * of the entries, and from then on V8 builds each on its slow path, at five times the cost. Each socket read queues one.
- * Call once per thread; `tuneV8` does it for the main thread.
- */
-export function keepTickShape(): void {
-  if (readSwitch() !== false) process.nextTick(() => retained.push(executionAsyncResource()));
 }
 
 function youngGenerationBytes(): number {
