@@ -83,7 +83,6 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
 function runtimeLayers(upstream: Upstream): { coalescer: Coalescer; hedge?: Layer<Attempt>; limit?: Layer } {
   const { settings, counters, poller, transport, clock } = upstream;
   const options: CoalescerOptions = {
-    isOn: settings.coalesce,
     authorizesAtEnd: () => poller.backend().kind === 'proconsul',
     blockingCapacity: () => blockingCapacity(upstream),
     maxUpstreamWaitMs: settings.maxUpstreamWaitMs,

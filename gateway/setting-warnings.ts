@@ -2,7 +2,15 @@
 
 import { DNS_SETTINGS } from '../shared/dns/config.ts';
 import { leavesOf, readTree, valueIn } from '../shared/model/read-tree.ts';
-import { type GatewaySettings, givenSettings, SCOPE_LIMITS, type Variables } from './settings.ts';
+import {
+  disabledSwitches,
+  findSetting,
+  type GatewaySettings,
+  givenSettings,
+  SCOPE_LIMITS,
+  suggestionFor,
+  type Variables,
+} from './settings.ts';
 
 /** `worker` is `proconsul/worker`, and `workers library` is `createGateway` on the same platform. */
 export type Deployment = 'standalone' | 'library' | 'workers library' | 'worker';
@@ -27,14 +35,12 @@ const OBSTACLES: { readonly [Key in keyof GatewaySettings]?: Obstacle } = {
   nodesCertPath: needsHttps,
   nodesKeyPath: needsHttps,
   nodesTlsNames: needsHttps,
-  limitsHandshakes: needsHttps,
   nodesAutoEncrypt: (settings, deployment) =>
     needsHttps(settings, deployment) || (!settings.discovery && 'GATEWAY_DISCOVERY is off'),
   telemetryEndpoint: (_, deployment) =>
     deployment === 'worker' && 'mount the gateway in a Worker that registers an OpenTelemetry SDK',
   maxBlockingQueries: needsSharedWork,
   maxHeldPerAddress: needsSharedWork,
-  coalesce: needsSharedWork,
   maxViews: needsSharedWork,
   consumerReportIntervalMs: (_, deployment) =>
     deployment.startsWith('worker') && 'on Workers, the agents count the lookups that reach them',
@@ -56,6 +62,13 @@ const DNS_OBSTACLES: Readonly<Record<string, Obstacle>> = {
     'GATEWAY_LOCALITY_ZONE and GATEWAY_LOCALITY_REGION turn it on',
 };
 
+/**
+ * Matches `NAME=VALUE` of what Kubernetes sets for each Service, and Docker for each link. These begin with `GATEWAY_` if
+ * the name of the Service or link does.
+ */
+const INJECTED =
+  /^[^=]*_(?:SERVICE_HOST=|SERVICE_PORT[_=]|PORT=(?:tcp|udp|sctp):|PORT_\d+_(?:TCP|UDP|SCTP)[_=]|NAME=\/|ENV_)/;
+
 /** @param settings the result of `parseSettings` for these variables and arguments */
 export function settingWarnings(
   settings: GatewaySettings,
@@ -65,7 +78,12 @@ export function settingWarnings(
 ): string[] {
   const warning = (name: string, reason: string | false | undefined) =>
     reason ? [`${name} has no effect: ${reason}`] : [];
-  return givenSettings(variables, args).flatMap(({ key, scope, source, value }) => {
+  const unknown = Object.entries(variables)
+    .filter(([name, value]) => name.startsWith('GATEWAY_') && value && !INJECTED.test(`${name}=${value}`))
+    .filter(([name]) => findSetting(name) === undefined)
+    .flatMap(([name]) => warning(name, `there is no such setting.${suggestionFor(name)}`));
+  const ignored = disabledSwitches(variables, args).flatMap(({ source, reason }) => warning(source, reason));
+  const obstructed = givenSettings(variables, args).flatMap(({ key, scope, source, value }) => {
     // The library refuses a setting outside its scope.
     const isOutOfScope = scope !== 'all' && (scope === 'worker') !== (deployment === 'worker');
     const reason = isOutOfScope ? `it ${SCOPE_LIMITS[scope]}` : OBSTACLES[key]?.(settings, deployment);
@@ -80,4 +98,5 @@ export function settingWarnings(
         ),
       );
   });
+  return [...unknown, ...ignored, ...obstructed];
 }

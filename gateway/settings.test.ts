@@ -17,7 +17,6 @@ test('defaults', () => {
     retryDeadlineMs: 30_000,
     logLevel: 'INFO',
     domain: 'consul.',
-    coalesce: true,
   });
   expect(Object.isFrozen(settings)).toBe(true);
 });
@@ -80,7 +79,7 @@ describe('invalid settings are reported with a remedy', () => {
     [{ ...NODES, GATEWAY_POLL_INTERVAL: '5' }, [], /GATEWAY_POLL_INTERVAL must be a duration/],
     [{ ...NODES, GATEWAY_POLL_INTERVAL: '1ms' }, [], /between 50ms and 60000ms/],
     [{ ...NODES, GATEWAY_BODY_LIMIT: '-1' }, [], /whole number/],
-    [{ ...NODES, GATEWAY_COLLAPSE: 'maybe' }, [], /true or false/],
+    [{ ...NODES, GATEWAY_UI: 'maybe' }, [], /true or false/],
     [{ ...NODES, REDIS_URL: 'redis+sentinel://a:26379/main' }, [], /Sentinel and Redis Cluster/],
     [
       { ...NODES, REDIS_URL: 'redis://:secret@a:7000,b:7001' },
@@ -116,23 +115,6 @@ test('the help names every setting', () => {
     expect(describeSettings()).toContain(name);
 });
 
-test.each([
-  ['leg', 'max-upstream-wait', '7s'],
-  ['answer-limit', 'response-buffer-limit', '7'],
-  ['max-waits', 'max-blocking-queries', '7'],
-  ['collapse', 'coalesce', 'false'],
-  ['stale-keep', 'stale-if-error', '7s'],
-  ['rights-keep', 'acl-cache-ttl', '7s'],
-])('-%s and its variable are aliases of -%s', (alias, name, value) => {
-  const variable = `GATEWAY_${alias.toUpperCase().replaceAll('-', '_')}`;
-  const parsed = (variables: object, ...args: string[]) =>
-    JSON.stringify(parseSettings({ ...NODES, ...variables }, args, { GATEWAY_MAX_UPSTREAM_WAIT: '25s' }));
-  const expected = parsed({}, `-${name}=${value}`);
-  expect(expected).not.toBe(parsed({}));
-  expect([parsed({}, `-${alias}=${value}`), parsed({ [variable]: value })]).toEqual([expected, expected]);
-  expect(describeSettings()).toContain(`Alias: -${alias}, ${variable}`);
-});
-
 test('the help explains every setting', () => {
   const text = describeSettings().replace(/\s+/g, ' ');
   for (const { help } of ALL_SETTINGS) expect(text).toContain(help);
@@ -142,6 +124,6 @@ test.each([
   ['True', true],
   ['FALSE', false],
   ['0', false],
-])('a boolean may be written as %s', (GATEWAY_COALESCE, coalesce) => {
-  expect(parseSettings({ ...NODES, GATEWAY_COALESCE })).toMatchObject({ coalesce });
+])('a boolean may be written as %s', (GATEWAY_UI, ui) => {
+  expect(parseSettings({ ...NODES, GATEWAY_UI })).toMatchObject({ ui });
 });

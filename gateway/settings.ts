@@ -2,6 +2,7 @@
 
 import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
+import { closestName } from '../shared/formats/closest-name.ts';
 import { MIN_MEMORY_LIMIT_BYTES } from '../shared/http/request-memory.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
 import { REPORT_INTERVAL_MS } from '../shared/model/consumers.ts';
@@ -48,24 +49,19 @@ interface Definition<T> {
   readonly type: readonly [must: string, parse: Parse<T>];
   readonly default?: string;
   readonly required?: true;
-  /** The variable's name in earlier releases. It keeps working, as does its flag. */
-  readonly alias?: string;
   readonly scope?: Scope;
 }
 
 export interface Setting<T = unknown> extends Definition<T> {
-  /** The current name, then the alias. */
-  readonly variables: readonly string[];
-  /** In the same order, with the dash: `GATEWAY_LOG_LEVEL` is `-log-level`. Other prefixes have no flag. */
-  readonly flags: readonly string[];
+  readonly variable: string;
+  /** With the dash: `GATEWAY_LOG_LEVEL` is `-log-level`. Other prefixes have no flag. */
+  readonly flag: string | undefined;
 }
 
 function setting<T>(variable: string, definition: Definition<T>): Setting<T> {
-  const variables = definition.alias === undefined ? [variable] : [variable, definition.alias];
-  const flags = variables
-    .filter((name) => name.startsWith('GATEWAY_') && definition.scope !== 'worker')
-    .map((name) => name.slice('GATEWAY'.length).toLowerCase().replaceAll('_', '-'));
-  return { ...definition, variables, flags };
+  const hasFlag = variable.startsWith('GATEWAY_') && definition.scope !== 'worker';
+  const name = variable.slice('GATEWAY'.length).toLowerCase().replaceAll('_', '-');
+  return { ...definition, variable, flag: hasFlag ? name : undefined };
 }
 
 const SETTINGS = {
@@ -189,7 +185,6 @@ const SETTINGS = {
     help: 'Splits blocking queries into upstream requests of at most this duration; 0 disables splitting. Defaults to 25s on Workers, Bun and Deno.',
     type: duration(0, 600_000),
     default: '0s',
-    alias: 'GATEWAY_LEG',
   }),
   bodyLimitBytes: setting('GATEWAY_BODY_LIMIT', {
     help: 'Largest request body that is buffered for retries, in bytes. Larger bodies are streamed once.',
@@ -205,7 +200,6 @@ const SETTINGS = {
     help: 'Largest response that is buffered for retries and caching, in bytes. Larger responses are streamed, unless coalesced requests can share them.',
     type: integer(0, 2 ** 30),
     default: '1048576',
-    alias: 'GATEWAY_ANSWER_LIMIT',
   }),
   maxInFlight: setting('GATEWAY_MAX_IN_FLIGHT', {
     help: 'Maximum concurrent requests per process, including blocking queries and DNS queries. Further requests receive 503 or SERVFAIL, except for a tenth more from callers that each hold under 1 % of the limit. Held requests have a separate limit of the same size.',
@@ -216,12 +210,6 @@ const SETTINGS = {
     help: 'Memory within which requests and connections are admitted, in bytes, divided among the processes. 0 uses that of the machine or cgroup.',
     type: orZero(integer(MIN_MEMORY_LIMIT_BYTES, 2 ** 44)),
     default: '0',
-    scope: 'server',
-  }),
-  shareCapacity: setting('GATEWAY_SHARE_CAPACITY', {
-    help: 'During an overload, serve the callers that have used the least processing time first. If false, requests run in their order of arrival.',
-    type: flag,
-    default: 'true',
     scope: 'server',
   }),
   maxHeldPerAddress: setting('GATEWAY_MAX_HELD_PER_ADDRESS', {
@@ -239,13 +227,6 @@ const SETTINGS = {
     help: 'Maximum blocking queries and streams to each agent without multiplexing, divided among the processes.',
     type: integer(1, 100_000),
     default: '128',
-    alias: 'GATEWAY_MAX_WAITS',
-  }),
-  limitsHandshakes: setting('GATEWAY_LIMIT_HANDSHAKES', {
-    help: 'Limit concurrent TLS handshakes with each agent without multiplexing. With false, a burst of connections opens sooner on a long link, but can time out at a busy agent.',
-    type: flag,
-    default: 'true',
-    scope: 'node',
   }),
   processes: setting('GATEWAY_PROCESSES', {
     help: 'Number of serving processes; 0 starts one per core, and auto at most eight of those.',
@@ -271,12 +252,6 @@ const SETTINGS = {
     default: '65536',
     scope: 'server',
   }),
-  coalesce: setting('GATEWAY_COALESCE', {
-    help: 'Serve identical concurrent reads with one upstream request.',
-    type: flag,
-    default: 'true',
-    alias: 'GATEWAY_COLLAPSE',
-  }),
   maxViews: setting('GATEWAY_VIEWS', {
     help: 'Maximum number of materialized views; 0 disables them. A view of a stale read holds one blocking query.',
     type: integer(0, 1e6),
@@ -291,13 +266,11 @@ const SETTINGS = {
     help: 'How long a stored response may serve stale reads while agents are unreachable; 0 disables this.',
     type: duration(0, 7 * 86_400_000),
     default: '1h',
-    alias: 'GATEWAY_STALE_KEEP',
   }),
   aclCacheTtlMs: setting('GATEWAY_ACL_CACHE_TTL', {
     help: 'How long a cached token validation stays valid while agents are unreachable.',
     type: duration(1000, 86_400_000),
     default: '1s',
-    alias: 'GATEWAY_RIGHTS_KEEP',
   }),
   stateDir: setting('GATEWAY_STATE_DIR', {
     help: 'Directory that keeps the list of agents and the data for DNS and Prometheus, for a restart during an outage.',
@@ -415,6 +388,13 @@ const SETTINGS = {
   }),
 };
 
+/** Switches that are accepted and ignored. Each `help` says what is always on. */
+const IGNORED_SWITCHES = Object.entries({
+  GATEWAY_COALESCE: 'identical concurrent reads are always coalesced',
+  GATEWAY_LIMIT_HANDSHAKES: 'concurrent TLS handshakes with an agent are always limited',
+  GATEWAY_SHARE_CAPACITY: 'capacity is always shared among callers',
+}).map(([variable, help]) => setting(variable, { help, type: flag }));
+
 type Value<S> = S extends Setting<infer T> ? T : never;
 export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(typeof SETTINGS)[K]> } & {
   /** An explicit value is a decision, which gets no warning. */
@@ -424,27 +404,50 @@ export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(ty
 };
 
 export const ALL_SETTINGS: readonly Setting[] = Object.values(SETTINGS);
+const ACCEPTED_SETTINGS = [...ALL_SETTINGS, ...IGNORED_SWITCHES];
 
 /** The text of `-help`. */
 export function describeSettings(): string {
-  const entries = ALL_SETTINGS.map(({ variables, flags, help, required, default: fallback = 'none' }) => {
-    const [names = '', alias] = variables.map((variable, i) =>
-      flags[i] ? `${flags[i]}, ${variable}` : variable,
-    );
+  const entries = ALL_SETTINGS.map(({ variable, flag, help, required, default: fallback = 'none' }) => {
+    const names = flag === undefined ? variable : `${flag}, ${variable}`;
     const lines = help.match(/\S.{0,73}(?=\s|$)/g) ?? [];
-    return [
-      `  ${names.padEnd(47)} ${required ? '(required)' : `default ${fallback}`}`,
-      ...lines,
-      ...(alias === undefined ? [] : [`Alias: ${alias}`]),
-    ].join('\n      ');
+    return [`  ${names.padEnd(47)} ${required ? '(required)' : `default ${fallback}`}`, ...lines].join(
+      '\n      ',
+    );
   });
   return ['Usage: proconsul-gateway -nodes=http://HOST:PORT[,…] [options]', ...entries].join('\n\n');
 }
 
+export function findSetting(variable: string): Setting | undefined {
+  return ACCEPTED_SETTINGS.find((each) => each.variable === variable);
+}
+
+/** Former names that do not resemble the current ones. They only improve the suggestion. */
+const SUCCESSORS = new Map(
+  Object.entries({
+    GATEWAY_ANSWER_LIMIT: SETTINGS.responseLimitBytes.variable,
+    GATEWAY_LEG: SETTINGS.maxUpstreamWaitMs.variable,
+    GATEWAY_MAX_WAITS: SETTINGS.maxBlockingQueries.variable,
+    GATEWAY_RIGHTS_KEEP: SETTINGS.aclCacheTtlMs.variable,
+    GATEWAY_STALE_KEEP: SETTINGS.staleIfErrorMs.variable,
+  }),
+);
+
+/** @returns a sentence with a leading space, or '' if no setting has a similar name */
+export function suggestionFor(unknown: string): string {
+  // The common prefix would make unrelated names look similar.
+  const suffixOf = (name: string) => name.replace(/^GATEWAY_/, '');
+  const bySuffix = new Map(ALL_SETTINGS.map(({ variable }) => [suffixOf(variable), variable]));
+  const closest = closestName(suffixOf(unknown.toUpperCase()), bySuffix.keys());
+  const meant = SUCCESSORS.get(unknown) ?? bySuffix.get(closest ?? '');
+  return meant === undefined ? '' : ` Did you mean ${meant}?`;
+}
+
 /** @throws SettingsError if the variable is unknown or would have no effect in `scopes` */
 export function requireSupported(variable: string, scopes: readonly Scope[]): void {
-  const found = ALL_SETTINGS.find(({ variables }) => variables.includes(variable));
-  if (found === undefined) throw new SettingsError(`Unknown setting "${variable}".`);
+  const found = findSetting(variable);
+  if (found === undefined)
+    throw new SettingsError(`Unknown setting "${variable}".${suggestionFor(variable)}`);
   const { scope = 'all' } = found;
   if (scope !== 'all' && !scopes.includes(scope))
     throw new SettingsError(`${variable} ${SCOPE_LIMITS[scope]}.`);
@@ -493,14 +496,24 @@ export function givenSettings(variables: Variables, args: readonly string[]) {
   });
 }
 
+/** The ignored switches that were given a value other than true. */
+export function disabledSwitches(variables: Variables, args: readonly string[]) {
+  const flags = parseFlags(args);
+  return IGNORED_SWITCHES.flatMap((setting) => {
+    const [source, value = ''] = findGiven(setting, variables, flags) ?? [];
+    const [, parse] = setting.type;
+    return source === undefined || parse(value) === true ? [] : [{ source, reason: setting.help }];
+  });
+}
+
 function findGiven(
-  setting: Pick<Setting, 'flags' | 'variables'>,
+  { flag, variable }: Pick<Setting, 'flag' | 'variable'>,
   variables: Variables,
   flags?: ReadonlyMap<string, string>,
 ) {
   return [
-    ...setting.flags.map((name) => [name, flags?.get(name)]),
-    ...setting.variables.map((name) => [name, variables[name] || undefined]),
+    [flag, flags?.get(flag ?? '')],
+    [variable, variables[variable] || undefined],
   ].find(([, value]) => value !== undefined);
 }
 
@@ -521,7 +534,7 @@ const NO_NODES =
   'No agents are configured. Set -nodes or GATEWAY_NODES to the HTTP address of at least one Consul-compatible agent, such as -nodes=http://127.0.0.1:8501; the others are found through it.';
 
 function parseFlags(args: readonly string[]): Map<string, string> {
-  const known = new Set(ALL_SETTINGS.flatMap(({ flags }) => flags));
+  const known = new Set(ACCEPTED_SETTINGS.map(({ flag }) => flag));
   const flags = new Map<string, string>();
   for (let at = 0; at < args.length; at++) {
     const [, name, inline] = /^--?([a-z][a-z-]*)(?:=(.*))?$/s.exec(args[at] ?? '') ?? [];

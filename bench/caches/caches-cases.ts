@@ -38,7 +38,7 @@ export const CASES: readonly Case[] = [
     name: 'coalescing',
     via: 'gateway',
     workload: blockingQueries,
-    off: { gatewayEnv: { GATEWAY_COALESCE: 'false' } },
+    off: patch('gateway/cache/coalesce.ts', 'let key = !isShareable ?', 'let key = true ?'),
   },
   { name: 'views', via: 'gateway', workload: reads(`${HEALTH}&stale`), off: NO_VIEWS },
   { name: 'confirmed-views', via: 'gateway', workload: reads(HEALTH), off: NO_VIEWS },

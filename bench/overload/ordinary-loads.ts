@@ -3,14 +3,14 @@
 import { once } from 'node:events';
 import net from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterOptions, startCluster, type Topology } from '../../launch/local-cluster.ts';
+import { type ClusterOptions, startCluster } from '../../launch/local-cluster.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { hasAddress } from './dns-question.ts';
 import type { Outcome } from './overload-bystander.ts';
 
-export type Product = ClusterOptions & Pick<Topology, 'gatewayEnv'> & { readonly limits?: object };
+export type Product = ClusterOptions;
 
 export interface OrdinaryLoad {
   readonly perSecond: number;
@@ -68,7 +68,7 @@ export async function runOrdinaryLoad(
   };
   await using cluster = await startCluster({
     ...product,
-    ...{ servers: 1, hasGateway: false, settings: { limits: { ...product.limits } } },
+    ...{ servers: 1, hasGateway: false },
     ...(diskMs !== undefined && { env: slowDisk }),
   });
   const server = await cluster.leader();
@@ -78,7 +78,6 @@ export async function runOrdinaryLoad(
   const [linkPort = 0, dnsPort = 0] = await freePorts(2);
   using _link = await startLink(linkPort, server.ports.http, roundTripMs / 2);
   const gateway = await cluster.gateway('gateway', {
-    ...product.gatewayEnv,
     GATEWAY_NODES: `http://127.0.0.1:${linkPort}`,
     GATEWAY_DISCOVERY: 'false',
     GATEWAY_PROCESSES: '1',

@@ -3,12 +3,12 @@
  * describes the method. Prints a Markdown table. Linux only.
  *
  * npm run bench:overload -- [--consul PROGRAM] [--baseline RELEASE] [--only LOAD] [--via gateway|agent]
- *   [--seconds 7] [--factor 10] [--sharing on|off] [--verbose]
+ *   [--seconds 7] [--factor 10] [--verbose]
  * npm run bench:overload -- --alone --baseline RELEASE [--rounds 3]
  *
  * LOAD is small-puts, large-puts, recursive-reads, abandoned-reads, registrations, watchers or missing-names.
  * The loads mixed-prefixes, mixed-keys, mixed-transactions, mixed-names and mixed-queries stay far below the capacity,
- * and a second table has their own latency. Each load runs with capacity sharing on and off.
+ * and a second table has their own latency.
  * `--alone` compares the throughput of the load without a bystander, in alternating rounds.
  */
 
@@ -49,7 +49,6 @@ const flags = parseFlags({
   consul: { type: 'string' },
   baseline: { type: 'string' },
   only: { type: 'string', multiple: true, default: ALL_LOADS },
-  sharing: { type: 'string', multiple: true, default: ['on', 'off'] },
   via: { type: 'string', multiple: true, default: ENTRANCES },
   seconds: { type: 'string', default: '7' },
   factor: { type: 'string', default: '10' },
@@ -61,8 +60,6 @@ if (!flags.only.every((name) => ALL_LOADS.includes(name)))
   exitWithUsageError(`--only must be one of ${ALL_LOADS.join(', ')}`);
 if (!flags.via.every((name) => ENTRANCES.includes(name)))
   exitWithUsageError('--via must be gateway or agent');
-if (!flags.sharing.every((mode) => mode === 'on' || mode === 'off'))
-  exitWithUsageError('--sharing must be on or off');
 for (const flag of ['seconds', 'factor', 'rounds'] as const)
   if (!/^[1-9]\d*$/.test(flags[flag])) exitWithUsageError(`--${flag} must be a positive integer`);
 if (flags.consul !== undefined && !isNginxInstalled())
@@ -72,13 +69,7 @@ const seconds = Number(flags.seconds);
 const cases = flags.only
   .filter((load) => LOAD_NAMES.includes(load))
   .flatMap((load) => flags.via.map((via) => [load, via] as const));
-const products = new Map<string, Product>();
-if (flags.sharing.includes('on')) products.set('Proconsul', {});
-if (flags.sharing.includes('off'))
-  products.set('Sharing off', {
-    limits: { share_capacity: false },
-    gatewayEnv: { GATEWAY_SHARE_CAPACITY: 'false' },
-  });
+const products = new Map<string, Product>([['Proconsul', {}]]);
 if (flags.baseline !== undefined) products.set(flags.baseline, { release: baselineBuild(flags.baseline) });
 if (flags.consul !== undefined) products.set('Consul', { consul: flags.consul });
 if (cases.length > 0) await (flags.alone ? compareThroughput() : compareBystanders());
@@ -217,10 +208,10 @@ async function startSubject(name: string, options: Product, cleanup: AsyncDispos
       ...options,
       ...{ servers: 3, clients: 1, hasGateway, isSecured: true },
       settings: {
-        limits: { ...options.limits, http_max_conns_per_client: MAX_CONNECTIONS },
+        limits: { http_max_conns_per_client: MAX_CONNECTIONS },
         raft_snapshot_interval: '5s',
       },
-      gatewayEnv: { ...options.gatewayEnv, GATEWAY_PROCESSES: '1', GATEWAY_DNS_LISTEN: `127.0.0.1:${port}` },
+      gatewayEnv: { GATEWAY_PROCESSES: '1', GATEWAY_DNS_LISTEN: `127.0.0.1:${port}` },
     }),
   );
   const [client] = cluster.clients;

@@ -12,11 +12,10 @@ const settle = async () => {
   for (let i = 0; i < 20; i++) await undefined;
 };
 
-function sharing(dispatch: Dispatch, changes: { isOn?: boolean; maxUpstreamWaitMs?: number } = {}) {
+function sharing(dispatch: Dispatch, changes: { maxUpstreamWaitMs?: number } = {}) {
   const { clock } = simulatedEnv(1);
   let shared = 0;
   const { layer, completeBlockingQueries } = createCoalescer({
-    isOn: true,
     maxUpstreamWaitMs: 0,
     blockingCapacity: () => 128,
     clock,
@@ -489,7 +488,7 @@ describe('the maximum upstream wait', () => {
       clock.advance(takesMs);
       return queue.shift() ?? at(SEEN);
     };
-    const { clock, read } = sharing(dispatch, { maxUpstreamWaitMs, isOn: false });
+    const { clock, read } = sharing(dispatch, { maxUpstreamWaitMs });
     return { asked: requested, result: read(internalRead('/v1/kv/a?index=5&wait=1s', [])) };
   }
 

@@ -39,8 +39,6 @@ export interface CoalescerOptions {
   readonly authorizesAtEnd?: () => boolean;
   /** Concurrent blocking queries that the pool accepts. */
   readonly blockingCapacity: () => number;
-  /** When false, each caller sends its own request. */
-  readonly isOn: boolean;
   /** Maximum wait of one upstream blocking query; 0 means no limit. */
   readonly maxUpstreamWaitMs: number;
   readonly clock: Clock;
@@ -99,7 +97,7 @@ const NOOP = (): void => undefined;
 const CALLER_LEFT = new ConsulError('shutting-down', 503, 'The client disconnected.');
 
 export function createCoalescer(options: CoalescerOptions): Coalescer {
-  const { clock, isOn, maxUpstreamWaitMs, onShared } = options;
+  const { clock, maxUpstreamWaitMs, onShared } = options;
   const flights = new SlotMap<FlightKey, Flight>();
   let watchFlights = 0;
   let isDraining = false;
@@ -186,10 +184,9 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
 
   const layer: Layer = (dispatch) => (request) => {
     const { blocking, isShareable } = request.kind;
-    const isShared = isOn && isShareable;
-    if (!isShared && blocking === undefined) return dispatch(request);
+    if (!isShareable && blocking === undefined) return dispatch(request);
     // A string key costs more than the rest of this layer, so it is used only if a different read has the same hash.
-    let key = !isShared ? Symbol() : blocking === undefined ? textHash(request.target) : watchKey(request);
+    let key = !isShareable ? Symbol() : blocking === undefined ? textHash(request.target) : watchKey(request);
     let known = flights.get(key);
     if (known !== undefined && typeof key === 'number' && !isSameRead(known.request, request)) {
       key = coalescingKey(request.target, request.headers);

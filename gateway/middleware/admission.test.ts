@@ -61,10 +61,6 @@ test('a full gateway refuses the caller that filled it, and admits another', asy
   expect((await get('a', 'key')).status).toBe(200);
 });
 
-test.each([true, false])('GATEWAY_SHARE_CAPACITY=%s reaches the scheduler', async (shareCapacity) => {
-  expect((await open({ shareCapacity })).gateway.callers.scheduler.isSharing).toBe(shareCapacity);
-});
-
 test.each([
   ['a blocking query is no failure', 'index=9', 499, 0],
   ['a slow read is a failure', 'recurse', 503, 1],

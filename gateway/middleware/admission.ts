@@ -79,9 +79,7 @@ export function admission(
       const caller = callers && callerOf(callers, exchange, settings.trustedProxies);
       const isFull = !hasRoom(inFlight.total(), settings.maxInFlight, caller);
       if (isFull && caller !== undefined) callers?.count(caller.token, caller.address, 1, 0);
-      const admitted = isFull
-        ? undefined
-        : callers && caller && admit(callers, caller, exchange, settings.coalesce);
+      const admitted = isFull ? undefined : callers && caller && admit(callers, caller, exchange);
       const share = inFlight.open();
       share.add(1);
       if (isFull) return completing(Promise.resolve(respond(exchange, OVERLOADED)), exchange, share);
@@ -117,7 +115,7 @@ function callerOf(callers: CallerTable, exchange: Exchange, trustedProxies: Addr
   return callers.of(token, addressOf(clientAddress, headers, trustedProxies));
 }
 
-function admit(callers: CallerTable, caller: CallerState, exchange: Exchange, coalesces: boolean): Admission {
+function admit(callers: CallerTable, caller: CallerState, exchange: Exchange): Admission {
   const { method, kind, headers, gone } = exchange;
   const admitted = callers.admit(
     caller,
@@ -126,7 +124,7 @@ function admit(callers: CallerTable, caller: CallerState, exchange: Exchange, co
       isWrite: method !== 'GET',
       bodyBytes: method === 'GET' ? 0 : declaredBytes(headerOf(headers, 'content-length')),
     },
-    coalesces ? () => sharedWaitOf(exchange) : undefined,
+    () => sharedWaitOf(exchange),
   );
   exchange.admission = admitted;
   if (admitted.ready === undefined) return admitted;

@@ -44,14 +44,13 @@ async function open(changes = {}, memory = {}) {
 }
 
 test.each([
-  ['identical queries', true, () => [WATCH], {}],
-  ['different keys', false, (i) => [`/v1/kv/${i}?index=9`], {}],
-  ['different tokens', false, (i) => [WATCH, 'x-consul-token', `${i}`], {}],
-  ['queries that are never coalesced', false, () => ['/v1/agent/service/a?hash=1'], {}],
-  ['watch streams', false, () => ['/v1/watch?service=a&index=9'], {}],
-  ['identical queries with coalescing off', false, () => [WATCH], { coalesce: false }],
-])('a burst of %s leaves memory for more: %s', async (_, hasRoom, request, changes) => {
-  const { send, cancel } = await open(changes, { totalBytes: 128 * 1024 });
+  ['identical queries', true, () => [WATCH]],
+  ['different keys', false, (i) => [`/v1/kv/${i}?index=9`]],
+  ['different tokens', false, (i) => [WATCH, 'x-consul-token', `${i}`]],
+  ['queries that are never coalesced', false, () => ['/v1/agent/service/a?hash=1']],
+  ['watch streams', false, () => ['/v1/watch?service=a&index=9']],
+])('a burst of %s leaves memory for more: %s', async (_, hasRoom, request) => {
+  const { send, cancel } = await open({}, { totalBytes: 128 * 1024 });
   send(60, request);
   expect(requestMemory.admitBlocking()).toBe(hasRoom);
   await cancel();

@@ -11,8 +11,6 @@ export interface AgentConnectionsOptions {
   readonly maxConnections: number;
   /** Connections per agent for blocking queries and streams, ≥ 1. */
   readonly maxBlockingQueries: number;
-  /** False starts all TLS handshakes at once. Default: true. */
-  readonly limitsHandshakes?: boolean;
   /** See `ConnectTimes`. Default: 0. */
   readonly distanceMs?: (baseUrl: string) => number;
   /** Maximum size of the response headers. */
@@ -63,7 +61,7 @@ export class AgentConnections {
       allowH2: false,
       connect,
     };
-    const isLimited = baseUrl.startsWith('https:') && options.limitsHandshakes !== false;
+    const isLimited = baseUrl.startsWith('https:');
     const poolOf = (connections: number) =>
       new Pool(baseUrl, {
         ...settings,

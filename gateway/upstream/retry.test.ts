@@ -93,7 +93,7 @@ async function setUp(maxWaits = '2'): Promise<Dispatch> {
     latencies: new RecentLatencies(),
     budget: new TokenBucket({ burst: 500, perSecond: 50 }),
     transport,
-    settings: parseSettings({ GATEWAY_NODES: SERVERS.join(','), GATEWAY_MAX_WAITS: maxWaits }),
+    settings: parseSettings({ GATEWAY_NODES: SERVERS.join(','), GATEWAY_MAX_BLOCKING_QUERIES: maxWaits }),
     isLongRunning,
   };
   return retrying(compose(overTransport(upstream), hedging(upstream)), upstream);

@@ -307,7 +307,6 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       local.setNodeMeta(reloaded.nodeMeta);
       local.setDiscardCheckOutput(reloaded.discardCheckOutput);
       local.setHostFloatingServices(reloaded.hostFloatingServices);
-      core.callerTable.scheduler.isSharing = reloaded.shareCapacity;
       core.reloadLimits(reloaded);
       http?.setMaxConnectionsPerClient(reloaded.maxConnectionsPerClient);
       metrics.setFilter(metricsFilter(reloaded.telemetry));

@@ -58,11 +58,9 @@ const DELAYED = defineMetric(
   'Requests that waited for more than 100 ms during an overload.',
 );
 
-function createCallerTable(config: Config, env: Env, metrics: Metrics): CallerTable {
+function createCallerTable(env: Env, metrics: Metrics): CallerTable {
   const delayed = metrics.counter(DELAYED);
-  const table = new CallerTable(env.clock, (requests) => delayed.add(requests));
-  table.scheduler.isSharing = config.shareCapacity;
-  return table;
+  return new CallerTable(env.clock, (requests) => delayed.add(requests));
 }
 
 function rpcRateLimit(config: Config): RateLimit {
@@ -82,7 +80,7 @@ export async function createServerCore(
 ): Promise<Core> {
   // Client agents never load Raft and the state store.
   const { createServer } = await import('../server/server.ts');
-  const callerTable = createCallerTable(config, env, metrics);
+  const callerTable = createCallerTable(env, metrics);
   const server = createServer({
     ...config,
     callerTable,
@@ -134,7 +132,7 @@ export function createClientCore(
   env: Env,
   log: Logger,
 ): Core {
-  const callerTable = createCallerTable(config, env, metrics);
+  const callerTable = createCallerTable(env, metrics);
   const client = createClientBackend({
     scheduler: callerTable.scheduler,
     datacenter: config.datacenter,

@@ -1,8 +1,8 @@
 /** Dispatches a command line, with Consul's usage texts and exit codes. */
 
 import { messageOf } from '../../shared/errors.ts';
+import { closestName } from '../../shared/formats/closest-name.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
-import { closestName } from '../config/closest-name.ts';
 import { FlagError, HelpRequested, parseFlags } from '../config/flags.ts';
 import { type Command, type CommandGroup, resolveCommand, UsageError } from './command.ts';
 import { flagList, helpOf } from './help.ts';

@@ -102,6 +102,9 @@ export const COMPATIBILITY_SETTINGS = {
   ...unused('an agent serves requests on one core. Add gateways or gateway processes for more capacity', {
     httpThreads: int('', { file: 'performance.http_threads' }),
   }),
+  ...unused('capacity is always shared among callers', {
+    shareCapacity: bool('', { file: 'limits.share_capacity', default: true }),
+  }),
   ...unused('there is no peering', {
     peeringEnabled: bool('', { file: 'peering.enabled', default: true }),
     testAllowPeerRegistrations: bool('', { file: 'peering.test_allow_peer_registrations' }),

@@ -9,13 +9,13 @@ import { SETTING_LEAVES } from './settings.ts';
 export function withReloaded(running: Config, next: Config): Config {
   const { checks, discardCheckOutput, hostFloatingServices, nodeMeta, services, watches } = next;
   const { dns, enableAgentTlsForChecks, recursors, serverName, tls } = next;
-  const { maxConnectionsPerClient, requestLimits, rpcMaxBurst, rpcRate, shareCapacity, stateMaxBytes } = next;
+  const { maxConnectionsPerClient, requestLimits, rpcMaxBurst, rpcRate, stateMaxBytes } = next;
   const { filterDefault, prefixFilter } = next.telemetry;
   return {
     ...running,
     ...{ checks, discardCheckOutput, hostFloatingServices, nodeMeta, services, watches },
     ...{ dns, enableAgentTlsForChecks, recursors, serverName, tls },
-    ...{ maxConnectionsPerClient, requestLimits, rpcMaxBurst, rpcRate, shareCapacity, stateMaxBytes },
+    ...{ maxConnectionsPerClient, requestLimits, rpcMaxBurst, rpcRate, stateMaxBytes },
     acl: { ...running.acl, tokens: next.acl.tokens },
     logging: { ...running.logging, level: next.logging.level },
     telemetry: { ...running.telemetry, filterDefault, prefixFilter },

@@ -482,10 +482,6 @@ export const SETTINGS = struct('', {
         default: -1,
       },
     ),
-    shareCapacity: bool(
-      'During an overload, serve the callers that have used the least processing time first. If false, requests run in their order of arrival.',
-      { default: true },
-    ),
     rpcMaxBurst: int('Burst size for `rpc_rate`.', { self: 'RPCMaxBurst', default: 1000 }),
     httpsHandshakeTimeoutMs: durationMs('Timeout for the TLS handshake of an HTTPS connection.', {
       default: 5000,

@@ -4,14 +4,12 @@ import { expect, test } from 'vitest';
 import { ALL_SETTINGS, type Scope, type Setting } from '../../gateway/settings.ts';
 
 test('docs/reference/gateway-settings.md lists every setting', async () => {
-  const aliases = ALL_SETTINGS.filter(({ alias }) => alias !== undefined).map(({ flags, variables }) =>
-    row(`${code(flags[1])}, ${code(variables[1])}`, `${code(flags[0])}, ${code(variables[0])}`),
-  );
   await expect(`# Gateway settings
 
 Flags take precedence over environment variables. If a setting is invalid or a required one is missing, the gateway prints an
 explanation and exits with status 2. It logs a warning for a setting that cannot take effect, such as \`-dns-token\` without
-\`-dns-listen\`. \`proconsul-gateway -help\` prints the same descriptions.
+\`-dns-listen\`, and for an unknown \`GATEWAY_*\` variable, unless Kubernetes or a Docker link has set it.
+\`proconsul-gateway -help\` prints the same descriptions.
 
 ## All runtimes
 
@@ -30,12 +28,7 @@ ${table('server')}
 
 For [\`proconsul/worker\`](../gateway/workers.md). The library takes a [\`fetch\`](../gateway/library.md#options) instead.
 
-${table('worker')}
-## Aliases
-
-| Alias | Setting |
-| --- | --- |
-${aliases.join('')}`).toMatchFileSnapshot('../../docs/reference/gateway-settings.md');
+${table('worker')}`).toMatchFileSnapshot('../../docs/reference/gateway-settings.md');
 });
 
 function table(scope: Scope): string {
@@ -43,9 +36,9 @@ function table(scope: Scope): string {
   return `| Flag | Variable | Default | Description |\n| --- | --- | --- | --- |\n${rows.join('')}`;
 }
 
-function settingRow({ flags, variables, required, default: fallback, help }: Setting): string {
+function settingRow({ flag, variable, required, default: fallback, help }: Setting): string {
   const description = help.replace(/(?<= )(?:-[a-z-]+|\/[a-z][\w/]*|\*|\w+_\w+)/g, '`$&`');
-  return row(code(flags[0]), code(variables[0]), required ? 'required' : code(fallback), description);
+  return row(code(flag), code(variable), required ? 'required' : code(fallback), description);
 }
 
 const code = (text: string | undefined) => (text === undefined ? '' : `\`${text}\``);

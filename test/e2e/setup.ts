@@ -15,7 +15,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'overload',
   'request-memory',
   'several-processes',
-  'sharing-switch',
+  'upload-floods',
   'tls',
   'unescaped-urls',
   'without-token',

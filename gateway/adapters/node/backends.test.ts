@@ -11,7 +11,7 @@ import { openTransport } from './backends.ts';
 const BURST = 40;
 
 /** The agent closes each connection, which also fails those that wait. Only the first handshakes therefore reach it. */
-async function handshakesOfBurst(variables): Promise<number> {
+async function handshakesOfBurst(): Promise<number> {
   const [port] = await freePorts(1);
   let accepted = 0;
   const agent = createServer((socket) => {
@@ -20,7 +20,7 @@ async function handshakesOfBurst(variables): Promise<number> {
   });
   await once(agent.listen(port, '127.0.0.1'), 'listening');
   const url = `https://127.0.0.1:${port}`;
-  const settings = parseSettings({ GATEWAY_NODES: url, GATEWAY_MUX: 'false', ...variables });
+  const settings = parseSettings({ GATEWAY_NODES: url, GATEWAY_MUX: 'false' });
   const transport = openTransport(settings, simulatedEnv(1).clock);
   onTestFinished(async () => {
     await transport.close();
@@ -40,9 +40,5 @@ async function handshakesOfBurst(variables): Promise<number> {
 }
 
 test('eight handshakes start at once, beside that of the keepalive', async () => {
-  expect(await handshakesOfBurst({})).toBeOneOf([8, 9]);
-});
-
-test('GATEWAY_LIMIT_HANDSHAKES=false starts all of them', async () => {
-  expect(await handshakesOfBurst({ GATEWAY_LIMIT_HANDSHAKES: 'false' })).toBeOneOf([BURST, BURST + 1]);
+  expect(await handshakesOfBurst()).toBeOneOf([8, 9]);
 });

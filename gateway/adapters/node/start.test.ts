@@ -183,7 +183,7 @@ describe('blocking queries', () => {
   });
 
   test('are split transparently at the maximum upstream wait', async () => {
-    await restart({ maxUpstreamWaitMs: 60, coalesce: false });
+    await restart({ maxUpstreamWaitMs: 60 });
     pool.cluster.put('k', 'old');
     const { index } = pool.cluster;
     const startMs = pool.env.clock.monotonicMs();

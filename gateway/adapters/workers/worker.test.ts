@@ -60,7 +60,7 @@ const gateway :Workerd.Worker = (
   modules = [(name = "worker", esModule = embed "main.js")],
   compatibilityDate = "2026-05-01",
   compatibilityFlags = ["enable_request_signal"],
-  bindings = [(name = "GATEWAY_NODES", text = "${nodes}"), (name = "GATEWAY_LEG", text = "100ms")],
+  bindings = [(name = "GATEWAY_NODES", text = "${nodes}"), (name = "GATEWAY_MAX_UPSTREAM_WAIT", text = "100ms")],
   globalOutbound = "agents",
 );
 `;

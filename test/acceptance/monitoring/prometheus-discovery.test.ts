@@ -89,7 +89,7 @@ let gateway: TestGateway;
 beforeAll(async () => {
   agent = await startDevAgent({}, ['-hcl=limits { http_max_conns_per_client = 5000 }']);
   proxy = await startCountingProxy(agent.url);
-  gateway = await startTestGateway(proxy.url, { GATEWAY_MAX_WAITS: '3000' });
+  gateway = await startTestGateway(proxy.url, { GATEWAY_MAX_BLOCKING_QUERIES: '3000' });
   let next = 0;
   const register = async () => {
     while (next < SERVICES) await registerService(next++);

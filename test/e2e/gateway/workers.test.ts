@@ -14,7 +14,7 @@ beforeAll(async () => {
   agent = await startAgent(folder.path, 'behind-workers', ['-server', '-bootstrap']);
   await waitForLeader(agent);
   // With this maximum upstream wait, a short blocking query spans several upstream requests.
-  worker = await startWorker(folder.path, { GATEWAY_NODES: agent.url, GATEWAY_LEG: '300ms' });
+  worker = await startWorker(folder.path, { GATEWAY_NODES: agent.url, GATEWAY_MAX_UPSTREAM_WAIT: '300ms' });
   ({ url } = worker);
 });
 

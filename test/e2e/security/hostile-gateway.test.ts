@@ -17,7 +17,7 @@ beforeAll(async () => {
   gateway = await startTestGateway(agent.url, {
     GATEWAY_MAX_HEADER: '16384',
     GATEWAY_MAX_IN_FLIGHT: String(MAX_IN_FLIGHT),
-    GATEWAY_ANSWER_LIMIT: '65536',
+    GATEWAY_RESPONSE_BUFFER_LIMIT: '65536',
   });
 });
 afterAll(async () => {

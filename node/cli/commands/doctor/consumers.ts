@@ -2,11 +2,11 @@
 
 import { CONSUMERS_PATH, callersText, failureText } from '../../../../shared/consumers/describe.ts';
 import { removalText, removedInUse, undoCommand } from '../../../../shared/consumers/removed-services.ts';
+import { closestName } from '../../../../shared/formats/closest-name.ts';
 import { absenceOf } from '../../../../shared/model/api/support.ts';
 import type { ConsumerList, ServiceHealth } from '../../../../shared/model/consumers.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import { printable } from '../../../cli-runtime/table.ts';
-import { closestName } from '../../../config/closest-name.ts';
 import type { FailingLookups } from './facts.ts';
 import type { FindingKind } from './finding.ts';
 

@@ -1,12 +1,8 @@
-/** The settings that turn capacity sharing off, in real processes. */
+/** Capacity sharing during a flood of uploads, in real processes. */
 
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
-import { CURRENT } from '../../../launch/member.ts';
 import { OVERLOAD_MS } from '../../../shared/callers/scheduler.ts';
-import { eventually } from '../../../shared/testing/eventually.ts';
 import { pace } from '../../timing.ts';
 
 let cluster: LocalCluster;
@@ -42,25 +38,10 @@ async function flood(member, metricsPath: string): Promise<number> {
   return (await delayed()) - before;
 }
 
-test('a gateway delays a flood, except with GATEWAY_SHARE_CAPACITY=false', async () => {
-  await eventually(async () => (await flood(cluster.firstGateway, '/metrics')) > 0, 'a delay');
-  const plain = await cluster.gateway('plain', {
-    GATEWAY_SHARE_CAPACITY: 'false',
-    GATEWAY_PROCESSES: '1',
-    GATEWAY_RETRY_DEADLINE: '2m',
-  });
-  await plain.run(CURRENT);
-  await eventually(() => cluster.call(plain, 'kv/ready', 1));
-  expect(await flood(plain, '/metrics')).toBe(0);
+test('a gateway delays a flood', async () => {
+  await expect.poll(() => flood(cluster.firstGateway, '/metrics')).toBeGreaterThan(0);
 });
 
-test('an agent delays a flood, until it reloads share_capacity = false', async () => {
-  const [, client] = cluster.agents;
-  const metrics = '/v1/agent/metrics?format=prometheus';
-  await eventually(async () => (await flood(client, metrics)) > 0, 'a delay');
-  const file = join(cluster.folder, `${client.name}.json`);
-  const settings = JSON.parse(readFileSync(file, 'utf8'));
-  writeFileSync(file, JSON.stringify({ ...settings, limits: { ...settings.limits, share_capacity: false } }));
-  expect(await cluster.cli(client, ['reload'])).toMatchObject({ code: 0 });
-  expect(await flood(client, metrics)).toBe(0);
+test('an agent delays a flood', async () => {
+  await expect.poll(() => flood(cluster.agents[1], '/v1/agent/metrics?format=prometheus')).toBeGreaterThan(0);
 });
