@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { srvWeight } from '../../shared/dns/health.ts';
 import { createHttpLookups } from './dns-lookups.ts';
 
 /** Serves canned responses by target, and 404 otherwise. */
@@ -61,6 +62,12 @@ test('nodes, connect instances and queries', async () => {
   });
   expect(await lookups.preparedQuery('other', 'dc1', '')).toBeUndefined();
   expect(asked[3]?.[1]).toEqual(['X-Consul-Token', 'secret', 'X-Forwarded-For', '192.0.2.1']);
+});
+
+test("Consul's null for the checks of a query's instance is an empty list", async () => {
+  const Nodes = [{ Node: NODE, Service: { Service: 'db', Weights: { Passing: 3 } }, Checks: null }];
+  const { lookups } = setUp({ '/v1/query/q/execute?stale&dc=dc1': { Service: 'db', Nodes } });
+  expect((await lookups.preparedQuery('q', 'dc1', '')).nodes.map(srvWeight)).toEqual([3]);
 });
 
 test('reverse lookups work with and without the internal node dump', async () => {

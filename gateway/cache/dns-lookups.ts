@@ -217,7 +217,10 @@ function asQueryAnswer(value: unknown): PreparedQueryAnswer | undefined {
   return {
     service: typeof Service === 'string' ? Service : '',
     datacenter: typeof Datacenter === 'string' ? Datacenter : '',
-    nodes: listOf<HealthEntry>(Nodes),
+    // Consul sends null for an instance without checks.
+    nodes: listOf<HealthEntry>(Nodes).map((entry) =>
+      Array.isArray(entry.Checks) ? entry : { ...entry, Checks: [] },
+    ),
     ttl: isRecord(DNS) && typeof DNS.TTL === 'string' ? DNS.TTL : '',
   };
 }
