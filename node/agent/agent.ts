@@ -56,7 +56,7 @@ import type { LocalAgent } from './registrar/types.ts';
 import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
 import { createRpcSecurity, warnIfUnauthenticated } from './rpc-security.ts';
-import { connectServiceManager, type ServiceManager } from './service-manager.ts';
+import { connectServiceManager, type ServiceManager, takeManagerVariables } from './service-manager.ts';
 import { listenerFields, startHttp } from './start-http.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
@@ -159,6 +159,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   let audit: AuditLog | undefined;
   let dns: AgentDns | undefined;
   let lock: DataDirLock | undefined;
+  const managerVariables = takeManagerVariables(process.env);
   let manager: ServiceManager | undefined;
   const gone = Promise.withResolvers<void>();
   let endLastSeen: (() => Promise<void>) | undefined;
@@ -233,7 +234,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         stops.push(trustAutoEncryptRoots(core.backend, tls, env));
       void pools.lan.rejoinFromSnapshot();
       void pools.wan?.rejoinFromSnapshot();
-      manager = await connectServiceManager(process.env, env.clock, log);
+      manager = await connectServiceManager(managerVariables, env.clock, log);
       manager?.notify('ready');
     },
     async prepareLeave() {

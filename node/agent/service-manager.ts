@@ -16,6 +16,14 @@ export interface ServiceManager {
   notify(state: State): void;
 }
 
+/** Removes the manager's variables from `env`. A child that inherits them, such as `systemctl`, would notify it too. */
+export function takeManagerVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID } = env;
+  const taken = { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID };
+  for (const name of Object.keys(taken)) delete env[name];
+  return taken;
+}
+
 /** @returns undefined if `NOTIFY_SOCKET` is unset, or if opening the socket fails, which is logged */
 export async function connectServiceManager(
   { NOTIFY_SOCKET: address = '', WATCHDOG_USEC, WATCHDOG_PID }: NodeJS.ProcessEnv,

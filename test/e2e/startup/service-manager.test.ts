@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { startProcess } from '../../../launch/process.ts';
 import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
@@ -25,6 +25,20 @@ while True:
     data, notes, _, _ = listener.recvmsg(4096, 256)
     print(struct.unpack('iii', notes[0][2])[0], json.dumps(data.decode()), flush=True)
 `;
+
+test.skipIf(process.platform !== 'linux')('script checks do not inherit its variables', async () => {
+  const ports = (await freePorts(1))(0);
+  const check =
+    'check { id = "env", name = "env", interval = "1s", args = ["sh", "-c", "echo [$NOTIFY_SOCKET$WATCHDOG_USEC$WATCHDOG_PID]"] }';
+  const agent = startProcess({
+    name: 'checking',
+    args: [AGENT_PROGRAM, 'agent', '-dev', ...portFlags(ports), '-enable-local-script-checks', '-hcl', check],
+    env: { NOTIFY_SOCKET: join(folder.path, 'absent'), WATCHDOG_USEC: '400000', WATCHDOG_PID: '1' },
+  });
+  onTestFinished(() => agent.stop('SIGKILL'));
+  const url = `http://127.0.0.1:${ports.http}/v1/agent/checks`;
+  expect(await eventually(async () => (await fetchJson(url)).env.Output || undefined)).toBe('[]\n');
+});
 
 const addresses = [join(folder.path, 'notify'), `@proconsul-test-${process.pid}`];
 
