@@ -54,6 +54,21 @@ export async function awsClient(
   };
 }
 
+/** The domains of the partitions other than the standard one, by the prefix of their regions. */
+const DOMAINS = [
+  ['cn-', 'amazonaws.com.cn'],
+  ['eusc-', 'amazonaws.eu'],
+  ['eu-isoe-', 'cloud.adc-e.uk'],
+  ['us-iso-', 'c2s.ic.gov'],
+  ['us-isob-', 'sc2s.sgov.gov'],
+  ['us-isof-', 'csp.hci.ic.gov'],
+] as const;
+
+export function awsHost(service: string, region: string): string {
+  const domain = DOMAINS.find(([prefix]) => region.startsWith(prefix))?.[1] ?? 'amazonaws.com';
+  return `${service}.${region}.${domain}`;
+}
+
 /** The region of this ECS task or EC2 instance. */
 export async function ownRegion(cloud: Cloud): Promise<string> {
   const { env } = cloud;

@@ -1,6 +1,6 @@
 /** AWS provider: discovers EC2 instances or ECS tasks by tag. */
 
-import { awsClient, ownRegion } from './aws-client.ts';
+import { awsClient, awsHost, ownRegion } from './aws-client.ts';
 import { at, type FindAgents, fetchAllPages, listAt, textAt, xmlTexts } from './cloud-api.ts';
 
 export const findOnAws: FindAgents = async (of, cloud) => {
@@ -9,8 +9,7 @@ export const findOnAws: FindAgents = async (of, cloud) => {
   const find = { ec2: findInstances, ecs: findTasks }[service];
   if (find === undefined) throw new Error(`service=${service}: want ec2 or ecs`);
   const region = of('region') || cloud.env.AWS_REGION || (await ownRegion(cloud));
-  const url =
-    of('endpoint') || `https://${service}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}/`;
+  const url = of('endpoint') || `https://${awsHost(service, region)}/`;
   const keys = {
     accessKeyId: of('access_key_id'),
     secretAccessKey: of('secret_access_key'),

@@ -277,6 +277,22 @@ test("gce: falls back to the instance's project and service account", async () =
   expect(machine.asked[0]?.headers['metadata-flavor']).toBe('Google');
 });
 
+test('gce: finds the instances of other zones while one is unreachable', async () => {
+  const google = await cloud({
+    'GET metadata.google.internal/': { access_token: 't' },
+    'GET compute.googleapis.com/': ({ what }) =>
+      what.includes('returnPartialSuccess=true') ? { ...INSTANCES, unreachables: ['zones/down'] } : undefined,
+  });
+  expect(await find('provider=gce project_name=p tag_value=web', google)).toEqual(['10.0.0.2']);
+});
+
+test("aws: uses the domain of the region's partition", async () => {
+  const ec2 = await cloud({ 'POST ec2.eusc-de-east-1.amazonaws.eu/': twoPages });
+  const config =
+    'provider=aws region=eusc-de-east-1 tag_key=k tag_value=v access_key_id=K secret_access_key=S';
+  expect(await find(config, ec2)).toEqual(['10.0.0.1', '10.0.0.2']);
+});
+
 const nic = (ip: string, consul: string) => ({
   tags: { consul },
   properties: { ipConfigurations: [{ properties: { privateIPAddress: ip } }] },

@@ -29,10 +29,11 @@ export const findOnGoogle: FindAgents = async (of, cloud) => {
     (await fetchMetadata(cloud, 'project/project-id'));
   const authorization = `Bearer ${await tokenFor(credentials, cloud)}`;
   const zonePattern = new RegExp(`^(?:${of('zone_pattern') || '.*'})$`);
-  const url = `https://compute.googleapis.com/compute/v1/projects/${project}/aggregated/instances`;
+  // Without the parameter, one unreachable zone can fail the whole listing.
+  const url = `https://compute.googleapis.com/compute/v1/projects/${project}/aggregated/instances?returnPartialSuccess=true`;
   const pages = await fetchAllPages(
     (next) =>
-      fetchJson(cloud, `${url}?pageToken=${encodeURIComponent(next)}`, { headers: { authorization } }),
+      fetchJson(cloud, `${url}&pageToken=${encodeURIComponent(next)}`, { headers: { authorization } }),
     (page) => textAt(page, 'nextPageToken'),
   );
   return pages

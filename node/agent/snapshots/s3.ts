@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import type { Config } from '../../config/config.ts';
 import type { OutboundRequest } from '../../lib/http-client.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
-import { awsClient, ownRegion } from '../cloud-join/aws-client.ts';
+import { awsClient, awsHost, ownRegion } from '../cloud-join/aws-client.ts';
 import { type Cloud, fetchAllPages, xmlTexts } from '../cloud-join/cloud-api.ts';
 import { withVerifiedArchive } from './folder.ts';
 
@@ -28,7 +28,7 @@ export function s3Store(settings: S3Settings, scratch: string, cloud: Cloud): Sn
 
   return {
     async names() {
-      const query = { 'list-type': '2', prefix: keyOf('consul-') };
+      const query = { 'list-type': '2', prefix: keyOf('consul-'), delimiter: '/' };
       const pages = await fetchAllPages(
         (next) => {
           const from = next === '' ? {} : { 'continuation-token': next };
@@ -86,14 +86,15 @@ function encryptionHeaders({
 
 /** Uses virtual-hosted style where the bucket can be a subdomain of the endpoint, and path style otherwise. */
 function bucketUrl(settings: S3Settings, region: string): string {
-  const given = settings.s3Endpoint || `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+  const given = settings.s3Endpoint || awsHost('s3', region);
   const url = new URL(given.includes('://') ? given : `https://${given}`);
   const isNameless = isIP(url.hostname.replace(/^\[|\]$/g, '')) !== 0 || url.hostname === 'localhost';
   // A wildcard certificate covers only one label.
   const subdomain = url.protocol === 'https:' ? /^[a-z\d-]+$/ : /^[a-z\d.-]+$/;
+  const path = url.pathname.replace(/\/+$/, '');
   return settings.s3ForcePathStyle || isNameless || !subdomain.test(settings.s3Bucket)
-    ? `${url.origin}/${settings.s3Bucket}`
-    : `${url.protocol}//${settings.s3Bucket}.${url.host}`;
+    ? `${url.origin}${path}/${settings.s3Bucket}`
+    : `${url.protocol}//${settings.s3Bucket}.${url.host}${path}`;
 }
 
 const escaped = (key: string) => key.split('/').map(encodeURIComponent).join('/');

@@ -52,7 +52,7 @@ async function* broken(): AsyncGenerator<Uint8Array> {
   throw new Error('the state went away');
 }
 
-function s3(keys: Partial<Record<'accessKeyId' | 'secretAccessKey', string>> = {}): SnapshotStore {
+function s3(given = {}): SnapshotStore {
   const { awsStorage } = DEFAULT_CONFIG.snapshotAgent;
   const settings = {
     ...awsStorage,
@@ -61,7 +61,7 @@ function s3(keys: Partial<Record<'accessKeyId' | 'secretAccessKey', string>> = {
     accessKeyId: 'K',
     secretAccessKey: 'S',
   };
-  return s3Store({ ...settings, ...keys }, scratch, { env: {}, clock: realEnv.clock });
+  return s3Store({ ...settings, ...given }, scratch, { env: {}, clock: realEnv.clock });
 }
 
 test.each<[string, () => SnapshotStore, () => string[]]>([
@@ -82,6 +82,13 @@ test.each<[string, () => SnapshotStore, () => string[]]>([
   const unloadable = async () => writeArchive({ ...source, chunks: foreignState });
   await expect(store.save('consul-6.snap', unloadable)).rejects.toThrow('is too long');
   expect(kept().toSorted()).toEqual(['consul-2.snap', 'consul-3.snap']);
+});
+
+test("a bucket's listing omits subfolders", async () => {
+  const atRoot = s3({ s3KeyPrefix: '' });
+  await atRoot.save('consul-1.snap', archive);
+  await s3().save('consul-2.snap', archive);
+  expect(await atRoot.names()).toEqual(['consul-1.snap']);
 });
 
 test('writes owner-only files and deletes leftover partial ones', async () => {
@@ -160,6 +167,15 @@ test('reports an S3 error and removes the staging file', async () => {
 test.each([
   [{ s3Bucket: 'ab' }, 'https://ab.s3.r.amazonaws.com/', {}],
   [{ s3Bucket: 'a.b' }, 'https://s3.r.amazonaws.com/a.b/', {}],
+  [{ s3Bucket: 'ab', s3Region: 'cn-north-1' }, 'https://ab.s3.cn-north-1.amazonaws.com.cn/', {}],
+  [{ s3Bucket: 'ab', s3Region: 'eusc-de-east-1' }, 'https://ab.s3.eusc-de-east-1.amazonaws.eu/', {}],
+  [{ s3Bucket: 'ab', s3Region: 'us-isob-east-1' }, 'https://ab.s3.us-isob-east-1.sc2s.sgov.gov/', {}],
+  [{ s3Bucket: 'ab', s3Endpoint: 'store.example/v1/s3/' }, 'https://ab.store.example/v1/s3/', {}],
+  [
+    { s3Bucket: 'ab', s3Endpoint: 'https://store.example/v1/s3', s3ForcePathStyle: true },
+    'https://store.example/v1/s3/ab/',
+    {},
+  ],
   [
     { s3Bucket: 'A_b', s3KmsKey: 'k', sessionToken: 'T' },
     'https://s3.r.amazonaws.com/A_b/',

@@ -41,7 +41,10 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
     }
     if (request.method === 'DELETE') return [objects.delete(key) ? 204 : 404, ''];
     const wanted = `${key}${searchParams.get('prefix')}`;
-    const found = [...objects.keys()].filter((each) => each.startsWith(wanted)).sort();
+    const delimiter = searchParams.get('delimiter');
+    const found = [...objects.keys()]
+      .filter((each) => each.startsWith(wanted) && !(delimiter && each.includes(delimiter, wanted.length)))
+      .sort();
     const from = Number(searchParams.get('continuation-token')?.replace('&', '') ?? 0);
     const keys = found.slice(from, from + PAGE).map((each) => `<Key>${each.slice(key.length)}</Key>`);
     // SeaweedFS uses object keys as continuation tokens, so they may contain XML escapes.
