@@ -31,14 +31,19 @@ type Ports = Pick<Socket, 'localPort' | 'remotePort'>;
 export class SendQueue {
   static #all: ReadonlyMap<string, number> = new Map();
   static #readMs = Number.NEGATIVE_INFINITY;
+  /** With many sockets, a read can take longer than a sweep. */
+  static #isReading = false;
   #bytes: number | undefined;
 
   /** Whether it differs from the previous call. The sizes are read in the background, and so lag by a sweep. */
   hasChanged({ localPort, remotePort }: Ports, nowMs: number): boolean {
-    if (process.platform === 'linux' && Math.abs(nowMs - SendQueue.#readMs) >= STALL_SWEEP_MS / 2) {
+    const isDue = !SendQueue.#isReading && Math.abs(nowMs - SendQueue.#readMs) >= STALL_SWEEP_MS / 2;
+    if (process.platform === 'linux' && isDue) {
+      SendQueue.#isReading = true;
       SendQueue.#readMs = nowMs;
       void readSendQueues().then((all) => {
         SendQueue.#all = all;
+        SendQueue.#isReading = false;
       });
     }
     const before = this.#bytes;

@@ -1,0 +1,28 @@
+/** @module-tag unit-isolated */
+
+import files from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import { setImmediate } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { SendQueue, STALL_SWEEP_MS } from './stalls.ts';
+
+test.runIf(process.platform === 'linux')(
+  'a sweep starts no read while the last one is under way',
+  async () => {
+    const { promise, resolve } = Promise.withResolvers();
+    const readFile = vi.spyOn(files, 'readFile').mockReturnValue(promise);
+    syncBuiltinESMExports();
+    onTestFinished(() => {
+      readFile.mockRestore();
+      syncBuiltinESMExports();
+    });
+    const reads = () => readFile.mock.calls.filter(([path]) => path === '/proc/net/tcp').length;
+    const queue = new SendQueue();
+    for (let sweep = 0; sweep < 5; sweep++) queue.hasChanged({}, sweep * STALL_SWEEP_MS);
+    expect(reads()).toBe(1);
+    resolve('');
+    await setImmediate();
+    queue.hasChanged({}, 5 * STALL_SWEEP_MS);
+    expect(reads()).toBe(2);
+  },
+);
