@@ -44,7 +44,7 @@ jobs:
           test "$(docker image inspect --format '{{.Architecture}}' "$image")" = "$ARCHITECTURE"
           packaging/check-image "$image"
           docker save "$image" | gzip >"$RUNNER_TEMP/proconsul-image-$version-$ARCHITECTURE.tar.gz"
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: image-${{ matrix.architecture }}
           path: ${{ runner.temp }}/proconsul-image-*.tar.gz
@@ -76,7 +76,7 @@ jobs:
           awk -v version="${GITHUB_REF_NAME#v}" '/^## / { found = ($2 == version); next } found' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
           test -s "$RUNNER_TEMP/notes.md"
       - run: npm run package
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           pattern: image-*
           merge-multiple: true
@@ -121,6 +121,22 @@ jobs:
           helm package packaging/helm --destination "$RUNNER_TEMP"
           helm template "$RUNNER_TEMP/proconsul-$version.tgz" | grep -F "$registry/proconsul:$version"
           helm push "$RUNNER_TEMP/proconsul-$version.tgz" "oci://$registry/charts"
+      # The package's page reads the index's annotations. `imagetools create --annotation` drops them from a list of
+      # Docker manifests, and OCI manifests would lack the health check, so only the list is converted.
+      - name: Describe the image
+        continue-on-error: true
+        env:
+          GH_TOKEN: ${{ github.token }}
+        shell: bash
+        run: |
+          name="${GITHUB_REPOSITORY_OWNER,,}/proconsul" version="${GITHUB_REF_NAME#v}" type=application/vnd.oci.image.index.v1+json
+          labels=$(docker image inspect --format '{{json .Config.Labels}}' "proconsul:$version-amd64")
+          token=$(curl --fail --silent --show-error --user "$GITHUB_ACTOR:$GH_TOKEN" "https://ghcr.io/token?scope=repository:$name:pull,push" | jq -r .token)
+          docker buildx imagetools inspect --raw "ghcr.io/$name:$version" |
+            jq --arg type "$type" --argjson labels "$labels" '.mediaType = $type | .annotations = $labels' |
+            curl --fail --silent --show-error --request PUT --oauth2-bearer "$token" --header "Content-Type: $type" \
+              --data-binary @- "https://ghcr.io/v2/$name/manifests/$version"
+          docker buildx imagetools inspect --raw "ghcr.io/$name:$version" | jq -e '.annotations["org.opencontainers.image.description"]'
 
   # The registry may create a package as private, which the push does not reveal.
   pull:
