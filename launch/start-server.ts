@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from 'proconsul/client';
-import type { Client, ProconsulClient } from '../shared/client/client.ts';
+import type { ProconsulClient } from '../shared/client/client.ts';
 import { type Resource, requirePositive, resource } from '../shared/client/resource.ts';
 import type { ServiceRegistration } from '../shared/model/requests.ts';
 import { type PortReservation, reservePorts } from '../shared/testing/ports.ts';
@@ -30,20 +30,6 @@ export interface ServerOptions {
   readonly timeoutMs?: number;
 }
 
-export interface TestServer extends Resource {
-  /** The base URL of the gateway if there is one, or else of the agent. */
-  readonly address: string;
-  readonly agentAddress: string;
-  /** The agent's DNS port on 127.0.0.1. */
-  readonly dnsPort: number;
-  /** The management token. Empty without ACLs. */
-  readonly token: string;
-  /** A client for `address` with the management token. */
-  readonly client: Client;
-  /** The most recent log output. */
-  logs(): string;
-}
-
 /**
  * The server that `startServer` returns.
  *
@@ -53,8 +39,18 @@ export interface TestServer extends Resource {
  * await expect(server.client.kv.get('limit')).rejects.toThrow(RegistryUnavailableError);
  * await server.start();
  */
-export interface RestartableServer extends TestServer {
+export interface TestServer extends Resource {
+  /** The base URL of the gateway if there is one, or else of the agent. */
+  readonly address: string;
+  readonly agentAddress: string;
+  /** The agent's DNS port on 127.0.0.1. */
+  readonly dnsPort: number;
+  /** The management token. Empty without ACLs. */
+  readonly token: string;
+  /** A client for `address` with the management token. */
   readonly client: ProconsulClient;
+  /** The most recent log output. */
+  logs(): string;
   /** Stops the agent and the gateway, if they are running. Their ports refuse connections, and stay reserved. */
   stop(): Promise<void>;
   /** Starts them again on the same ports, also after a crash. Unless the server is `persistent`, it has only the seed data. */
@@ -78,7 +74,7 @@ const PERSISTENT_FLAGS = [
  * await using server = await startServer({ acl: true });
  * await server.client.kv.put('limit', '5');
  */
-export async function startServer(options: ServerOptions = {}): Promise<RestartableServer> {
+export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
   const { acl = false, timeoutMs = 60_000 } = options;
   requirePositive({ timeoutMs });
   const token = typeof acl === 'object' ? acl.token : acl ? randomUUID() : '';
@@ -227,7 +223,7 @@ class Installation {
 
 async function seed(
   agent: TetheredProcess,
-  client: Client,
+  client: ProconsulClient,
   { kv = {}, services = [] }: ServerOptions,
   signal: AbortSignal,
 ): Promise<void> {

@@ -31,14 +31,13 @@ export interface AgentServices {
   deregister(id: string, options?: Signal): Promise<void>;
   setMaintenance(id: string, isOn: boolean, reason?: string, options?: MaintenanceOptions): Promise<void>;
   /**
-   * Reports that an instance may have crashed. It becomes critical if its port refuses connections. Every client has
-   * this method; it is optional so that test doubles need not.
+   * Reports that an instance may have crashed. It becomes critical if its port refuses connections.
    *
-   * @throws RequestError 404 for an unknown ID, and 404 or 405 from Consul and releases before 0.5.0
+   * @throws RequestError 404 for an unknown ID, and 404 or 405 from Consul
    * @example
-   * await client.agent.services.recheck?.('web-1');
+   * await client.agent.services.recheck('web-1');
    */
-  recheck?(id: string, options?: Signal): Promise<void>;
+  recheck(id: string, options?: Signal): Promise<void>;
 }
 
 /** `pass`, `warn`, `fail` and `update` are for TTL checks; a note becomes the check's output. */

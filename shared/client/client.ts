@@ -21,15 +21,10 @@ import {
 } from './discovery.ts';
 import { createKvClient, type KvClient } from './kv.ts';
 import { acquireLock, elect, type Lock, type LockOptions } from './lock.ts';
-import { baseUrlsOf, type ConnectOptions } from './options.ts';
+import { baseUrlsOf, type ClientOptions } from './options.ts';
 import { createBackoff } from './pacing.ts';
 import { type RegisterOptions, type Registration, register } from './registration.ts';
-import {
-  createServiceClients,
-  type DiscoveredService,
-  type ServiceClient,
-  type ServiceOptions,
-} from './service.ts';
+import { createServiceClients, type ServiceClient, type ServiceOptions } from './service.ts';
 import { createSessionClient, type SessionClient } from './session.ts';
 import {
   type Answer,
@@ -89,13 +84,13 @@ export type {
 export { optionsFromEnv } from './environment.ts';
 export { InstanceUnavailableError, NoHealthyInstanceError, RegistryUnavailableError } from './errors.ts';
 export { adaptFetch } from './fetch-arguments.ts';
-export type { DiscoveredInstance, ServiceInstance } from './instances.ts';
+export type { ServiceInstance } from './instances.ts';
 export { type KvClient, type PutOptions, valueBytes, valueText } from './kv.ts';
 export type { Lock, LockOptions } from './lock.ts';
-export type { ClientOptions, ConnectOptions } from './options.ts';
+export type { ClientOptions } from './options.ts';
 export type { BackoffOptions } from './pacing.ts';
 export type { HealthStatus, RegisterOptions, Registration } from './registration.ts';
-export type { DiscoveredService, ServiceClient, ServiceOptions } from './service.ts';
+export type { ServiceClient, ServiceOptions } from './service.ts';
 export type { SessionClient } from './session.ts';
 export { type Answer, type Query, type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 export type { WatchOptions } from './watch.ts';
@@ -125,12 +120,13 @@ export interface EventClient {
 }
 
 /**
- * The HTTP API alone, which is the shape that `Client` had in 0.2.0. It never gains members.
+ * The client that `createClient` returns.
  *
  * @example
- * const double: CoreClient = { agent, catalog, health, kv, session, event, txn, read, watch, changes };
+ * const client: ProconsulClient = createClient(optionsFromEnv());
+ * const response = await client.fetch('http://orders.service.consul/orders');
  */
-export interface CoreClient {
+export interface ProconsulClient {
   readonly agent: AgentClient;
   readonly catalog: CatalogClient;
   readonly health: HealthClient;
@@ -160,10 +156,6 @@ export interface CoreClient {
    * for await (const change of client.changes({ health: ['web'], keys: ['app/'] })) console.log(change);
    */
   changes(topics: Topics, options?: ChangesOptions): AsyncGenerator<Change, void, void>;
-}
-
-/** The client as of 0.3.0. It never gains members. */
-export interface Client extends CoreClient {
   /**
    * Registers an instance and keeps it healthy until it is closed. Resolves once it is passing.
    *
@@ -194,17 +186,6 @@ export interface Client extends CoreClient {
    * const response = await client.service('orders').fetch('/orders/42');
    */
   service(name: string, options?: ServiceOptions): ServiceClient;
-}
-
-/**
- * The client that `createClient` returns.
- *
- * @example
- * const client: ProconsulClient = createClient(optionsFromEnv());
- * const response = await client.fetch('http://orders.service.consul/orders');
- */
-export interface ProconsulClient extends Client {
-  service(name: string, options?: ServiceOptions): DiscoveredService;
   /**
    * A standard `fetch` that balances `[TAG.]NAME.service[.DATACENTER].consul` like `service()`, and passes other
    * URLs to the global `fetch`. It can be called unbound.
@@ -238,7 +219,7 @@ const DEFAULT_TIMEOUT_MS = 30_000;
  * const client = createClient({ address: 'http://127.0.0.1:8500' });
  * await client.kv.put('app/greeting', 'hello');
  */
-export function createClient(options: ConnectOptions = {}): ProconsulClient {
+export function createClient(options: ClientOptions = {}): ProconsulClient {
   const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS, backoff, onError } = options;
   const { domain = 'consul', services = {}, instanceFetch } = options;
   // Validates the options before a watch needs them.

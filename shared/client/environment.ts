@@ -1,7 +1,7 @@
 /** Reads client options from the environment variables of Consul's CLI and Go client. */
 
 import { type ConnectionSettings, nodeFetch, UNPOOLED_FETCHES } from './node-fetch.ts';
-import type { ConnectOptions } from './options.ts';
+import type { ClientOptions } from './options.ts';
 
 /**
  * Reads `CONSUL_HTTP_ADDR`, `CONSUL_HTTP_TOKEN`, `CONSUL_HTTP_TOKEN_FILE`, `CONSUL_HTTP_AUTH` and the TLS
@@ -14,7 +14,7 @@ import type { ConnectOptions } from './options.ts';
  */
 export function optionsFromEnv(
   env: object = globalThis.process?.env ?? {},
-): Pick<ConnectOptions, 'address' | 'token' | 'fetch'> {
+): Pick<ClientOptions, 'address' | 'token' | 'fetch'> {
   const variable = (name: string) => String(Reflect.get(env, name) ?? '').trim();
   for (const name of ['CONSUL_NAMESPACE', 'CONSUL_PARTITION'])
     if (!['', 'default'].includes(variable(name))) throw new Error(`${name} is not supported`);
@@ -83,7 +83,7 @@ function tlsSettings(variable: Variable): ConnectionSettings {
 }
 
 /** The file takes precedence, and is read for each request so that it can be replaced. */
-function tokenOf(variable: Variable): ConnectOptions['token'] {
+function tokenOf(variable: Variable): ClientOptions['token'] {
   const path = variable('CONSUL_HTTP_TOKEN_FILE');
   if (path === '') return variable('CONSUL_HTTP_TOKEN');
   const read = () => withFiles('CONSUL_HTTP_TOKEN_FILE', (fs) => fs.readFileSync(path, 'utf8')).trim();

@@ -263,7 +263,7 @@ test.each([
 
 test('recheck sends the ID as one segment', async () => {
   const { client, server } = await registered();
-  await client.agent.services.recheck?.('api/1');
+  await client.agent.services.recheck('api/1');
   expect(server.requests.at(-1)).toMatchObject({
     method: 'PUT',
     target: '/v1/agent/service/recheck/api%2F1',

@@ -5,7 +5,7 @@ import type { HealthEntry } from '../model/catalog.ts';
 import { Balancer } from './balancer.ts';
 import { type Calls, createCalls, errorReporter } from './calls.ts';
 import { createHealthClient, type HealthClient } from './discovery.ts';
-import { type DiscoveredInstance, healthyInstances, type PoolOptions } from './instances.ts';
+import { healthyInstances, type PoolOptions, type ServiceInstance } from './instances.ts';
 import { withTimeout } from './resource.ts';
 import { LIVE_WATCH } from './watch.ts';
 
@@ -26,7 +26,7 @@ export abstract class InstancePool {
   protected readonly selection: Omit<PoolOptions, 'protocol' | 'port'>;
   /** Receives the errors that callers do not see because the last list is used instead. */
   protected readonly onError: (error: unknown) => void;
-  protected list: readonly DiscoveredInstance[] = [];
+  protected list: readonly ServiceInstance[] = [];
   readonly #options: PoolOptions;
 
   constructor(calls: Calls, name: string, options: PoolOptions) {
@@ -48,7 +48,7 @@ export abstract class InstancePool {
     this.#options = options;
   }
 
-  abstract instances(): Promise<readonly DiscoveredInstance[]>;
+  abstract instances(): Promise<readonly ServiceInstance[]>;
   abstract close(): Promise<void>;
 
   protected update(entries: readonly HealthEntry[]): void {
@@ -69,7 +69,7 @@ class WatchedPool extends InstancePool {
   #idle: Timer | undefined;
   #usedAtMs = 0;
 
-  async instances(): Promise<readonly DiscoveredInstance[]> {
+  async instances(): Promise<readonly ServiceInstance[]> {
     // A frozen process, such as a serverless function between requests, runs neither the timer nor the watch.
     const wasIdle = this.clock.nowMs() - this.#usedAtMs > IDLE_MS;
     this.#usedAtMs = this.clock.nowMs();
@@ -131,7 +131,7 @@ class PolledPool extends InstancePool {
   /** Set while the registry is failing. */
   #retryAtMs: number | undefined;
 
-  async instances(): Promise<readonly DiscoveredInstance[]> {
+  async instances(): Promise<readonly ServiceInstance[]> {
     const startMs = this.clock.monotonicMs();
     const hasList = this.list.length > 0;
     if (hasList && startMs < (this.#retryAtMs ?? this.#readAtMs + MAX_AGE_MS)) return this.list;

@@ -3,13 +3,6 @@
 import type { HealthEntry } from '../model/catalog.ts';
 import type { InstanceSelection } from './discovery.ts';
 
-export interface ServiceInstance {
-  readonly id: string;
-  /** The origin, such as `http://10.0.0.5:8080`. */
-  readonly url: string;
-  readonly weight: number;
-}
-
 /**
  * A healthy instance with the details of its registration.
  *
@@ -17,7 +10,11 @@ export interface ServiceInstance {
  * const instances = await client.service('db').instances();
  * const primary = instances.find(({ meta }) => meta.role === 'primary');
  */
-export interface DiscoveredInstance extends ServiceInstance {
+export interface ServiceInstance {
+  readonly id: string;
+  /** The origin, such as `http://10.0.0.5:8080`. */
+  readonly url: string;
+  readonly weight: number;
   readonly node: string;
   /** The service's address, or else its node's. */
   readonly address: string;
@@ -37,7 +34,7 @@ export interface PoolOptions extends Omit<InstanceSelection, 'near'> {
 export function healthyInstances(
   entries: readonly HealthEntry[],
   { protocol = 'http', port: wanted }: PoolOptions,
-): DiscoveredInstance[] {
+): ServiceInstance[] {
   return entries.flatMap(({ Node, Service, Checks }) => {
     const has = (status: string) => Checks.some(({ Status }) => Status === status);
     const weight = Service.Weights?.[has('warning') ? 'Warning' : 'Passing'] ?? 1;

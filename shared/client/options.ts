@@ -4,10 +4,20 @@ import type { Env } from '../env.ts';
 import type { BackoffOptions } from './pacing.ts';
 import type { ServiceOptions } from './service.ts';
 
+/**
+ * The options of `createClient`.
+ *
+ * @example
+ * createClient({ address: ['10.0.0.1:8500', '10.0.0.2:8500'], token: () => secrets.get('registry') });
+ */
 export interface ClientOptions {
-  /** Base URL or `host:port` of an agent or gateway. Default: `http://127.0.0.1:8500`. */
-  readonly address?: string;
-  readonly token?: string;
+  /**
+   * Base URL or `host:port` of an agent or gateway, or several of the same cluster, which are used in order when one fails.
+   * Default: `http://127.0.0.1:8500`.
+   */
+  readonly address?: string | readonly string[];
+  /** The ACL token, or a function that is called for each request. */
+  readonly token?: string | (() => string | undefined | Promise<string | undefined>);
   /** Default: the agent's datacenter. */
   readonly datacenter?: string;
   /** Request timeout per address, excluding the wait time of a blocking query. Default: 30 s. */
@@ -19,19 +29,6 @@ export interface ClientOptions {
   readonly fetch?: typeof fetch;
   /** The clock and random source. Default: the system's. */
   readonly env?: Env;
-}
-
-/**
- * All options of `createClient`. Every {@link ClientOptions} is one.
- *
- * @example
- * createClient({ address: ['10.0.0.1:8500', '10.0.0.2:8500'], token: () => secrets.get('registry') });
- */
-export interface ConnectOptions extends Omit<ClientOptions, 'address' | 'token'> {
-  /** One address, or several of the same cluster, which are used in order when one fails. */
-  readonly address?: string | readonly string[];
-  /** The ACL token, or a function that is called for each request. */
-  readonly token?: string | (() => string | undefined | Promise<string | undefined>);
   readonly backoff?: BackoffOptions;
   /** Receives the errors of background work that has no handler of its own. Default: `console.warn`. */
   readonly onError?: (error: unknown) => void;
@@ -47,7 +44,7 @@ export interface ConnectOptions extends Omit<ClientOptions, 'address' | 'token'>
 }
 
 /** @throws TypeError unless there is an address and each is an HTTP URL or `host:port` */
-export function baseUrlsOf(address: ConnectOptions['address'] = 'http://127.0.0.1:8500'): string[] {
+export function baseUrlsOf(address: ClientOptions['address'] = 'http://127.0.0.1:8500'): string[] {
   const addresses = [address].flat();
   if (addresses.length === 0) throw new TypeError('at least one address is required');
   return addresses.map((each) => {

@@ -6,12 +6,7 @@ import { type Calls, errorReporter, pathSegment } from './calls.ts';
 import { createHealthClient, type InstanceSelection } from './discovery.ts';
 import { plainInit, urlOf } from './fetch-arguments.ts';
 import { createInstancePool, type InstancePool } from './instance-pool.ts';
-import {
-  type DiscoveredInstance,
-  healthyInstances,
-  type PoolOptions,
-  type ServiceInstance,
-} from './instances.ts';
+import { healthyInstances, type PoolOptions, type ServiceInstance } from './instances.ts';
 import { type Resource, requirePositive } from './resource.ts';
 import { LIVE_WATCH, type WatchOptions } from './watch.ts';
 
@@ -30,10 +25,11 @@ export interface ServiceOptions extends Omit<InstanceSelection, 'near'> {
 }
 
 /**
- * `close()` stops the watch. Like an idle handle, a closed one resumes it on the next call.
+ * The handle that `client.service` returns. `close()` stops the watch. Like an idle handle, a closed one resumes it on the next call.
  *
  * @example
  * const listOrders = (orders: ServiceClient) => orders.fetch('/orders?open');
+ * for await (const instances of client.service('db').watch()) pool.setHosts(instances.map((each) => each.address));
  */
 export interface ServiceClient extends Resource {
   /**
@@ -44,18 +40,8 @@ export interface ServiceClient extends Resource {
   fetch(path: string, init?: RequestInit): Promise<Response>;
   /** The instances that the registry last reported as healthy. */
   instances(): Promise<readonly ServiceInstance[]>;
-}
-
-/**
- * The handle that `client.service` returns.
- *
- * @example
- * for await (const instances of client.service('db').watch()) pool.setHosts(instances.map((each) => each.address));
- */
-export interface DiscoveredService extends ServiceClient {
-  instances(): Promise<readonly DiscoveredInstance[]>;
   /** Yields the healthy instances now and whenever they differ, until the loop is left or `signal` aborts. */
-  watch(options?: WatchOptions): AsyncGenerator<readonly DiscoveredInstance[], void, void>;
+  watch(options?: WatchOptions): AsyncGenerator<readonly ServiceInstance[], void, void>;
 }
 
 export interface ServiceSettings {
@@ -75,7 +61,7 @@ const MAX_PORT = 65_535;
 export function createServiceClients(
   calls: Calls,
   settings: ServiceSettings,
-): { service(name: string, options?: ServiceOptions): DiscoveredService; fetch: typeof globalThis.fetch } {
+): { service(name: string, options?: ServiceOptions): ServiceClient; fetch: typeof globalThis.fetch } {
   const { clock } = calls.env;
   const zone = zoneLabels(settings.domain).join('.');
   if (zone === '') throw new RangeError('domain must not be empty');
@@ -109,7 +95,7 @@ export function createServiceClients(
     return routeTo(...target);
   }
 
-  function service(name: string, options: ServiceOptions = {}): DiscoveredService {
+  function service(name: string, options: ServiceOptions = {}): ServiceClient {
     const route = routeTo(name, { ...defaults.get(name.toLowerCase()), ...options });
     const close = () => route.pool.close();
     return {
@@ -172,7 +158,7 @@ async function* watchInstances(
   name: string,
   pool: PoolOptions,
   options: WatchOptions = {},
-): AsyncGenerator<readonly DiscoveredInstance[], void, void> {
+): AsyncGenerator<readonly ServiceInstance[], void, void> {
   const { protocol: _protocol, port: _port, ...selection } = pool;
   const backoff = { ...LIVE_WATCH.backoff, ...calls.defaults.backoff, ...options.backoff };
   const onRetry = errorReporter(calls, `watch of ${name}`);

@@ -346,63 +346,58 @@ test('azure: exchanges a workload identity token', async () => {
   expect(azure.asked.at(-1)?.headers.authorization).toBe('Bearer for a.b.c');
 });
 
-test.each(['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-port'])(
-  'k8s: finds ready pods over TLS, with the ports in %s',
-  async (annotation) => {
-    const pod = (podIP: string, port?: string, ready = 'True') => ({
-      metadata: { annotations: port === undefined ? {} : { [annotation]: port } },
-      spec: { containers: [{ ports: [{ name: 'serf', containerPort: 8301, hostPort: 9301 }] }] },
-      status: {
-        phase: 'Running',
-        podIP,
-        hostIP: '192.168.0.1',
-        conditions: [{ type: 'Ready', status: ready }],
-      },
-    });
-    const authority = testCa();
-    const asked: string[] = [];
-    const server = createTlsServer(await authority.issue('localhost'), ({ url = '', headers }, response) => {
-      asked.push(`${headers.authorization} ${url}`);
-      const items = [
-        pod('10.0.0.1'),
-        pod('10.0.0.2', 'serf'),
-        pod('10.0.0.3', '77'),
-        pod('10.0.0.4', '1', 'False'),
-      ];
-      response.end(JSON.stringify({ items }));
-    }).listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    closing.push(() => server.close());
-    const kubeconfig = fileOf('kubeconfig', {
-      'current-context': 'here',
-      contexts: [{ name: 'here', context: { cluster: 'c', user: 'u' } }],
-      clusters: [
-        {
-          name: 'c',
-          cluster: {
-            server: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
-            'certificate-authority-data': Buffer.from(authority.cert).toString('base64'),
-          },
+test('k8s: finds ready pods over TLS, with the ports in their annotations', async () => {
+  const pod = (podIP: string, port?: string, ready = 'True') => ({
+    metadata: { annotations: port === undefined ? {} : { 'consul.hashicorp.com/auto-join-port': port } },
+    spec: { containers: [{ ports: [{ name: 'serf', containerPort: 8301, hostPort: 9301 }] }] },
+    status: {
+      phase: 'Running',
+      podIP,
+      hostIP: '192.168.0.1',
+      conditions: [{ type: 'Ready', status: ready }],
+    },
+  });
+  const authority = testCa();
+  const asked: string[] = [];
+  const server = createTlsServer(await authority.issue('localhost'), ({ url = '', headers }, response) => {
+    asked.push(`${headers.authorization} ${url}`);
+    const items = [
+      pod('10.0.0.1'),
+      pod('10.0.0.2', 'serf'),
+      pod('10.0.0.3', '77'),
+      pod('10.0.0.4', '1', 'False'),
+    ];
+    response.end(JSON.stringify({ items }));
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  closing.push(() => server.close());
+  const kubeconfig = fileOf('kubeconfig', {
+    'current-context': 'here',
+    contexts: [{ name: 'here', context: { cluster: 'c', user: 'u' } }],
+    clusters: [
+      {
+        name: 'c',
+        cluster: {
+          server: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+          'certificate-authority-data': Buffer.from(authority.cert).toString('base64'),
         },
-      ],
-      users: [{ name: 'u', user: { token: 'secret' } }],
-    });
-    const kubernetes = await cloud({});
-    const config = `provider=k8s kubeconfig=${kubeconfig} namespace=infra label_selector="app=consul"`;
-    expect(await find(config, kubernetes)).toEqual(['10.0.0.1', '10.0.0.2:8301', '10.0.0.3:77']);
-    expect(await find(`${config} host_network=true`, kubernetes)).toEqual([
-      '192.168.0.1',
-      '192.168.0.1:9301',
-      '192.168.0.1:77',
-    ]);
-    expect(asked[0]).toMatch(
-      /^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/,
-    );
-    await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
-      /[\\/]\.kube[\\/]config not found, and the program is not running in a pod/,
-    );
-  },
-);
+      },
+    ],
+    users: [{ name: 'u', user: { token: 'secret' } }],
+  });
+  const kubernetes = await cloud({});
+  const config = `provider=k8s kubeconfig=${kubeconfig} namespace=infra label_selector="app=consul"`;
+  expect(await find(config, kubernetes)).toEqual(['10.0.0.1', '10.0.0.2:8301', '10.0.0.3:77']);
+  expect(await find(`${config} host_network=true`, kubernetes)).toEqual([
+    '192.168.0.1',
+    '192.168.0.1:9301',
+    '192.168.0.1:77',
+  ]);
+  expect(asked[0]).toMatch(/^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/);
+  await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
+    /[\\/]\.kube[\\/]config not found, and the program is not running in a pod/,
+  );
+});
 
 test('mdns: finds the responders for a service', async () => {
   const responder = createSocket('udp4', (query, { port, address }) => {

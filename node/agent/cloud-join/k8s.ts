@@ -5,8 +5,7 @@ import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from '.
 import { clusterFrom } from './kubeconfig.ts';
 import { PluginCredentials } from './kubeconfig-plugin.ts';
 
-/** Consul's annotation, then the alias that earlier releases read. */
-const PORT_ANNOTATIONS = ['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-port'];
+const PORT_ANNOTATION = 'consul.hashicorp.com/auto-join-port';
 
 export const findInKubernetes: FindAgents = async (of, cloud) => {
   const cluster = clusterFrom(of('kubeconfig'), cloud.env);
@@ -32,8 +31,7 @@ function isReady(pod: unknown): boolean {
 /** An annotation may specify the join port, by number or by container port name. */
 function addressOf(pod: unknown, isHost: boolean): string[] {
   const ip = textAt(pod, 'status', isHost ? 'hostIP' : 'podIP');
-  const wanted =
-    PORT_ANNOTATIONS.map((name) => textAt(pod, 'metadata', 'annotations', name)).find(Boolean) ?? '';
+  const wanted = textAt(pod, 'metadata', 'annotations', PORT_ANNOTATION);
   if (ip === '' || wanted === '') return ip === '' ? [] : [ip];
   const named = listAt(pod, 'spec', 'containers')
     .flatMap((container) => listAt(container, 'ports'))

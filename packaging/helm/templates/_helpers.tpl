@@ -1,4 +1,4 @@
-{{/* `helm upgrade --reuse-values` passes only the values of the previous chart, so any that 0.4.0 lacks may be absent. */}}
+{{/* `helm upgrade --reuse-values` passes only the values of the previous chart, so any that it lacks may be absent. */}}
 
 {{/* The prefix of all names. 40 characters leave room for the suffixes and a StatefulSet's revision hash. */}}
 {{- define "proconsul.name" -}}

@@ -8,7 +8,7 @@ import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import { type Client, createClient } from 'proconsul/client';
+import { createClient, type ProconsulClient } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { consulFlags } from '../../../launch/consul.ts';
@@ -92,7 +92,7 @@ const config :Workerd.Config = (
 
 describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
   let env: object;
-  let client: Client;
+  let client: ProconsulClient;
   beforeAll(async () => {
     const { address, token, close } = await REGISTRIES[name]();
     env = { CONSUL_HTTP_ADDR: new URL(address).host, CONSUL_HTTP_TOKEN: token };

@@ -11,7 +11,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import manifest from '../../../package.json' with { type: 'json' };
 import { temporaryFolder } from '../../e2e/agent-process.ts';
-import { releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 import { writeImages } from './image.ts';
 import { runIsolated } from './isolation.ts';
 
@@ -29,7 +29,7 @@ const objectsOf = (values: string, ...flags: string[]) =>
   template('packaging/helm', `--set=image.repository=image,${values}`, ...flags);
 const podsOf = (objects) => objects.flatMap(({ spec }) => spec?.template ?? []);
 const ofKind = (objects, wanted: string) => objects.filter(({ kind }) => kind === wanted);
-const releasedChart = () => join(releaseBuild('0.4.0').root, 'packaging/helm');
+const releasedChart = () => join(releaseBuild(LAST_RELEASE).root, 'packaging/helm');
 
 const UMBRELLA = 'test/acceptance/helm/umbrella';
 const SYNC = 'sync.enabled=true,sync.cluster=a';
@@ -104,44 +104,14 @@ test('only an upgrade by Helm runs the upgrade check, unless it is disabled', ()
   expect(hasCheck('upgradeCheck.enabled=false', '--is-upgrade')).toBe(false);
 });
 
-test('the values of 0.4.0 render the same pods, also without the newer defaults', () => {
-  const args = [`--set=image.repository=image,image.tag=v1,${SYNC}`, '--is-upgrade'];
-  // `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed chart.
-  const folder = temporaryFolder();
-  onTestFinished(() => folder.remove());
-  execFileSync('cp', ['-rLT', join(ROOT, 'packaging/helm'), folder.path]);
-  execFileSync('cp', [join(releasedChart(), 'values.yaml'), folder.path]);
-  const specs = (chart: string) =>
-    Object.fromEntries(
-      template(chart, ...args)
-        .filter(({ spec }) => spec?.template)
-        .map(({ spec }) => [spec.template.spec.containers[0].name, spec]),
-    );
-  const released = specs(releasedChart());
-  // There are two additions. Without a group, a replaced pod would keep vanished instances passing.
-  const { env } = released.gateway.template.spec.containers[0];
-  const group = { name: 'GATEWAY_GROUP', value: expect.stringMatching(/^[\w-]+\.[\w-]+$/) };
-  env.splice(
-    env.findIndex(({ name }) => name === 'GATEWAY_LISTEN'),
-    0,
-    group,
-  );
-  // Without a larger heap, the pod could not use its memory for watches.
+test('gateways get a larger heap, unless a secret may set NODE_OPTIONS', () => {
   const heap = { name: 'NODE_OPTIONS', value: '--max-old-space-size-percentage=70' };
-  env.push(heap);
-  expect(specs('packaging/helm')).toEqual(released);
-  expect(specs(folder.path)).toEqual(released);
-  args.push('--set=gateway.envFrom[0].secretRef.name=own');
-  expect(specs('packaging/helm').gateway.template.spec.containers[0].env).not.toContainEqual(heap);
-});
-
-test('the values of 0.5.0 render the same Services and Ingress', () => {
-  const values = `--set=image.repository=image,service.type=LoadBalancer,${SYNC},${INGRESS}`;
-  const exposed = (chart: string) =>
-    template(chart, values).filter(({ kind }) => ['Service', 'Ingress'].includes(kind));
-  const current = exposed('packaging/helm');
-  for (const { metadata } of current) delete metadata.labels['proconsul/release'];
-  expect(current).toEqual(exposed(join(releaseBuild('0.5.0').root, 'packaging/helm')));
+  const envOf = (values: string) =>
+    podsOf(objectsOf(values))
+      .map(({ spec }) => spec.containers[0])
+      .find(({ name }) => name === 'gateway').env;
+  expect(envOf(SYNC)).toContainEqual(heap);
+  expect(envOf('gateway.envFrom[0].secretRef.name=own')).not.toContainEqual(heap);
 });
 
 test('the external Service has only the API port', () => {

@@ -1,6 +1,6 @@
 /**
  * Follows docs/operate/kubernetes.md on a real node. `helm.test.ts` runs it in isolation, with the image archive and the chart
- * of 0.4.0 as arguments.
+ * of the last release as arguments.
  */
 
 import assert from 'node:assert/strict';
@@ -91,7 +91,7 @@ async function installs(): Promise<void> {
   token = await sh(`${connect} echo; echo $CONSUL_HTTP_TOKEN`).then((out) => out.split('\n').at(-1) ?? '');
 }
 
-/** Both charts render the same pods, so this gives the upgrade a release of 0.4.0 without starting another cluster. */
+/** Both charts render the same pods, so this gives the upgrade an installation of the last release without starting another cluster. */
 async function switchesToReleasedChart(): Promise<void> {
   const pods = await podField('.metadata.uid');
   const released = upgrade.trim().replace('packaging/helm', releasedChart);

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Client, createClient, RequestError, valueText } from 'proconsul/client';
+import { createClient, type ProconsulClient, RequestError, valueText } from 'proconsul/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { LocalCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
@@ -14,7 +14,7 @@ import { startSecuredCluster, useSecuredCluster } from '../security.ts';
 useSecuredCluster();
 
 let pool: LocalCluster;
-let client: Client;
+let client: ProconsulClient;
 
 beforeAll(async () => {
   pool = await startSecuredCluster({ servers: 1, clients: 1 });
