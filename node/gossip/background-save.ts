@@ -13,13 +13,11 @@ export interface BackgroundSave {
 /**
  * @param write saves the latest content; never runs concurrently, and is repeated until it succeeds
  * @param onFailure receives the first error of each outage
- * @param onSettled called after a write that covers every request so far, with its error if it failed
  */
 export function backgroundSave(
   clock: Clock,
   write: () => Promise<void>,
   onFailure: (error: unknown) => void,
-  onSettled?: (error: unknown) => void,
 ): BackgroundSave {
   let written = Promise.resolve();
   let retry: Timer | undefined;
@@ -28,17 +26,14 @@ export function backgroundSave(
   const run = async () => {
     isQueued = false;
     retry?.cancel();
-    let failure: unknown;
     try {
       await write();
       isFailing = false;
     } catch (error) {
       if (!isFailing) onFailure(error);
       isFailing = true;
-      failure = error;
       retry = clock.setTimer(RETRY_MS, request);
     }
-    if (!isQueued) onSettled?.(failure);
   };
   const request = () => {
     if (!isQueued) written = written.then(run);

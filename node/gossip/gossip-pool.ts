@@ -1,7 +1,6 @@
 /** One gossip pool, LAN or WAN: binds the membership cores to sockets, clock, snapshot and keyring files. */
 
 import { isIP } from 'node:net';
-import { dirname } from 'node:path';
 import { type Env, shuffle, sleep } from '../../shared/env.ts';
 import { listErrors, messageOf } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/formats/go-errors.ts';
@@ -9,12 +8,10 @@ import { parseIp } from '../../shared/formats/ip.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import type { Metrics } from '../lib/metrics.ts';
-import { syncDirectory } from '../lib/sync-directory.ts';
-import { type BackgroundSave, backgroundSave } from './background-save.ts';
 import { OWN_VERSIONS } from './codec/messages.ts';
 import { encodeSerfMessage, encodeTags, keyRequest } from './codec/serf-messages.ts';
 import { collectSwim, type GossipSamples, gossipSamples } from './gossip-metrics.ts';
-import { Keyring, readKeyringFile, writeKeyringFile } from './keyring.ts';
+import { Keyring, readKeyringFile, replaceKeyringFile, writeKeyringFile } from './keyring.ts';
 import { PoolDriver } from './pool-driver.ts';
 import { aliveNames, awaitRejoiningMembers } from './rejoining-members.ts';
 import { RemoteServers } from './remote-servers.ts';
@@ -75,7 +72,7 @@ class Pool implements GossipPool {
   #remoteServers: RemoteServers | undefined;
   #boundPort = 0;
   #startMs = 0;
-  #keyringSave: BackgroundSave | undefined;
+  #keyringSave: Promise<void> | undefined;
   #leaving: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -129,7 +126,9 @@ class Pool implements GossipPool {
         onEvent: (event) => this.#onEvent(event),
         onMemberClockAdvanced: () => this.#snapshot?.scheduleFlush(),
         onQuerySeen: (lTime) => this.#snapshot?.recordQuery(lTime),
-        onKeyringChanged: () => this.#saveKeyring(keyring),
+        saveKeyring: (keys) => {
+          this.#keyringSave = this.#saveKeyring(keys);
+        },
         tcpPing: (effect) => void this.#exchange?.tcpPing(effect),
         pushPull: (effect) => void this.#periodicPushPull(effect.name, effect),
         reconnect: (effect) => void this.#reconnect(effect),
@@ -391,7 +390,7 @@ class Pool implements GossipPool {
     await this.#transport.close();
     await this.#snapshot?.close();
     await this.#remoteServers?.close();
-    await this.#keyringSave?.close();
+    await this.#keyringSave;
   }
 
   #onEvent(event: GossipEvent): void {
@@ -423,27 +422,16 @@ class Pool implements GossipPool {
     return stored;
   }
 
-  #saveKeyring(keyring: Keyring): void {
+  async #saveKeyring(keys: readonly Uint8Array[]): Promise<void> {
     const { keyringPath } = this.#config;
-    const respond = (error?: unknown) =>
-      this.#driver?.feedSerf({
-        kind: 'keyring-saved',
-        error: error === undefined ? error : messageOf(error),
-      });
-    if (keyringPath === undefined) {
-      respond();
-      return;
+    let error: string | undefined;
+    try {
+      if (keyringPath !== undefined) await replaceKeyringFile(keyringPath, keys, this.gossipKeys());
+    } catch (thrown) {
+      error = messageOf(thrown);
+      this.#serfLog.error('serf: Failed to write keyring', { error });
     }
-    this.#keyringSave ??= backgroundSave(
-      this.#env.clock,
-      async () => {
-        await writeKeyringFile(keyringPath, keyring.keys, 'indented');
-        await syncDirectory(dirname(keyringPath));
-      },
-      (error) => this.#serfLog.error('serf: Failed to write keyring', { error: messageOf(error) }),
-      respond,
-    );
-    this.#keyringSave.request();
+    this.#driver?.feedSerf({ kind: 'keyring-saved', error });
   }
 
   async #openSnapshot(): Promise<SnapshotFile | undefined> {

@@ -1,11 +1,15 @@
 /** A successful key operation has reached every running member's keyring file. */
 
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
+import { awaitRejoiningMembers } from './rejoining-members.ts';
 import { saveResponse, summarizeKeyResponses } from './serf/key-queries.ts';
 import { SHORT_TIMERS, testConfig, testPool } from './testing/pool-fixture.ts';
 
@@ -59,7 +63,7 @@ test('a change is on disk when it is acknowledged', async () => {
   }
 });
 
-test('a change fails, also when it is repeated, until the file can be written', async () => {
+test('a change fails without effect, also when it is repeated, until the file can be written', async () => {
   const a = await started('a');
   const obstacle = `${keyringOf('a')}.new`;
   await mkdir(obstacle);
@@ -69,9 +73,22 @@ test('a change fails, also when it is repeated, until the file can be written', 
       messages: { a: expect.stringMatching(/^Failed to write keyring file: E[A-Z]+/) },
     });
   expect(await a.keyOperation('list', new Uint8Array(0), 0)).toMatchObject({ error: undefined });
+  expect(a.gossipKeys()).toEqual([OLD]);
   await rm(obstacle, { recursive: true });
   expect(await a.keyOperation('install', NEW, 0)).toMatchObject({ error: undefined });
   expect(savedKeys('a')).toEqual([OLD, NEW].map(base64));
+});
+
+test('concurrent changes are applied in order', async () => {
+  const a = await started('a');
+  const results = await Promise.all([
+    a.keyOperation('install', NEW, 0),
+    a.keyOperation('use', NEW, 0),
+    a.keyOperation('remove', NEW, 0),
+    a.keyOperation('remove', OLD, 0),
+  ]);
+  expect(results.map(({ numErrors }) => numErrors)).toEqual([0, 0, 1, 0]);
+  expect([a.gossipKeys().map(base64), savedKeys('a')]).toEqual([[base64(NEW)], [base64(NEW)]]);
 });
 
 /** Restarts a member of a pool of two on a new port, where the other's gossip does not reach it. */
@@ -97,6 +114,41 @@ test('after a restart, an operation fails without a running member, and does not
     messages: { peer: 'not yet rejoined after the restart of restarted' },
   });
   expect(restarted.members()).toHaveLength(1);
+});
+
+test('after a restart, an operation fails while a member is paused', async () => {
+  const { peer, restarted } = await afterRestart();
+  const { port } = peer.localMember();
+  await peer.shutdown();
+  // The kernel accepts connections for a paused process.
+  const paused = createServer((socket) => socket.resume()).listen(port, '127.0.0.1');
+  await once(paused, 'listening');
+  onTestFinished(() => void paused.close());
+  expect(await restarted.keyOperation('install', NEW, 0)).toMatchObject({
+    error: '1/2 nodes reported success',
+    messages: { peer: expect.stringContaining('not yet rejoined') },
+  });
+});
+
+test.each([
+  ['a restarted member lists only itself', { m0: 'alone', m1: 'paused' }, ['m0', 'm1']],
+  ['many others have stopped', { m19: 'paused' }, ['m19']],
+  ['all have stopped', {}, []],
+])('a member that may be running is expected when %s', async (_, states, expected) => {
+  const pool = {
+    members: () => [],
+    recordedAddress: (address) => ({ address }),
+    peek: async (names) => ({
+      members: names.filter((name) => states[name] === 'alone').map((name) => ({ name })),
+      isComplete: names.every((name) => states[name] === 'alone'),
+      ...(names.some((name) => states[name] === undefined) && { isRefused: true }),
+    }),
+  };
+  const { clock } = simulatedEnv(1);
+  const names = Array.from({ length: 20 }, (_, i) => `m${i}`);
+  const absent = awaitRejoiningMembers(pool, { atMs: clock.monotonicMs(), names }, clock);
+  await clock.advanceAsync(4000);
+  expect(await absent).toEqual(expected);
 });
 
 test('after a restart, an operation skips a member that has stopped', async () => {

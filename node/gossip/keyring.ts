@@ -2,6 +2,7 @@
 
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { syncDirectory } from '../lib/sync-directory.ts';
 
 export const KEY_ERROR = {
   size: 'key size must be 16, 24 or 32 bytes',
@@ -100,6 +101,21 @@ function parseKeys(text: string): Uint8Array[] | undefined {
   } catch {
     // The parser's message may quote a key.
     return undefined;
+  }
+}
+
+/** Writes the keys durably. If it fails, the file has `before`, unless the disk refuses that too. */
+export async function replaceKeyringFile(
+  path: string,
+  keys: readonly Uint8Array[],
+  before: readonly Uint8Array[],
+): Promise<void> {
+  await writeKeyringFile(path, keys, 'indented');
+  try {
+    await syncDirectory(dirname(path));
+  } catch (thrown) {
+    await writeKeyringFile(path, before, 'indented');
+    throw thrown;
   }
 }
 

@@ -30,7 +30,7 @@ export interface DriverHooks {
   onEvent(event: GossipEvent): void;
   onQuerySeen(lTime: bigint): void;
   onMemberClockAdvanced(): void;
-  onKeyringChanged(): void;
+  saveKeyring(keys: readonly Uint8Array[]): void;
   tcpPing(effect: Extract<SwimEffect, { kind: 'tcp-ping' }>): void;
   pushPull(effect: Extract<SwimEffect, { kind: 'push-pull' }>): void;
   reconnect(effect: Extract<SerfEffect, { kind: 'reconnect' }>): void;
@@ -248,8 +248,8 @@ export class PoolDriver {
       case 'query-seen':
         hooks.onQuerySeen(effect.lTime);
         return;
-      case 'keyring-changed':
-        hooks.onKeyringChanged();
+      case 'save-keyring':
+        hooks.saveKeyring(effect.keys);
         return;
       case 'log':
         this.#serfLog.write(effect.level, `serf: ${effect.message}`);

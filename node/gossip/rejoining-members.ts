@@ -10,6 +10,7 @@ import type { GossipPool } from './types.ts';
 const MAX_REJOIN_MS = 90_000;
 const WAIT_MS = 3000;
 const POLL_MS = 50;
+const PARALLEL_CONTACTS = 8;
 
 export interface Restart {
   /** On the monotonic clock. */
@@ -36,13 +37,29 @@ export async function awaitRejoiningMembers(
   };
   const candidates = unlisted(restart.names);
   if (candidates.length === 0) return [];
-  const { members } = await pool.peek(
-    candidates.flatMap((name) => pool.recordedAddress(name)?.address ?? []),
-  );
-  const reported = new Set(members.map(({ name }) => name));
-  const running = candidates.filter((name) => reported.has(name));
+  const running = await possiblyRunning(pool, candidates);
   while (unlisted(running).length > 0 && clock.monotonicMs() - startMs < WAIT_MS) await sleep(clock, POLL_MS);
   return unlisted(running);
+}
+
+/** Those that a former member lists, and those that neither respond nor refuse the connection, like a paused process. */
+async function possiblyRunning(
+  pool: Pick<GossipPool, 'peek' | 'recordedAddress'>,
+  names: readonly string[],
+): Promise<string[]> {
+  const found = new Set<string>();
+  const isFound = (name: string) => found.has(name);
+  for (let from = 0; from < names.length && !names.some(isFound); from += PARALLEL_CONTACTS) {
+    const contacts = names.slice(from, from + PARALLEL_CONTACTS).map(async (name) => {
+      const address = pool.recordedAddress(name)?.address;
+      if (address === undefined) return;
+      const { isComplete, isRefused, members } = await pool.peek([address]);
+      for (const member of members) found.add(member.name);
+      if (!isComplete && !isRefused) found.add(name);
+    });
+    await Promise.all(contacts);
+  }
+  return names.filter(isFound);
 }
 
 export function aliveNames(pool: Pick<GossipPool, 'members'>): string[] {

@@ -49,7 +49,7 @@ export type SerfInput =
   /** Broadcast a join intent after a successful join. */
   | { readonly kind: 'announce-join' }
   | { readonly kind: 'leave' }
-  /** The outcome of saving the keyring, for every `keyring-changed` so far. */
+  /** The outcome of `save-keyring`. */
   | { readonly kind: 'keyring-saved'; readonly error: string | undefined }
   /** The leave has propagated. */
   | { readonly kind: 'left' }
@@ -89,8 +89,8 @@ export type SerfEffect =
       /** Response payloads by member name. */
       readonly responses: ReadonlyMap<string, Uint8Array>;
     }
-  /** Save the keyring. The response to the query waits for `keyring-saved`. */
-  | { readonly kind: 'keyring-changed' };
+  /** The change, its response and the next change wait for `keyring-saved`. */
+  | { readonly kind: 'save-keyring'; readonly keys: readonly Uint8Array[] };
 
 export type SerfDeadline =
   | { readonly kind: 'reap' | 'reconnect' }

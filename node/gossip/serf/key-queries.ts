@@ -53,7 +53,6 @@ function modify(
   const problem = keyring.isEmpty
     ? 'No keyring to modify (encryption not enabled)'
     : applied(payload, change);
-  // A repeated change is saved too, because the first save may have failed.
   return problem === undefined ? 'accepted' : changeResponse(problem);
 }
 

@@ -13,9 +13,10 @@ import {
   queryFilter,
   type Tags,
 } from '../codec/serf-messages.ts';
+import { Keyring } from '../keyring.ts';
 import { MEMBER_STATUS_NUMBER } from '../types.ts';
 import { log, queueBroadcast, type SerfContext } from './context.ts';
-import { handleKeyQuery, saveResponse } from './key-queries.ts';
+import { handleKeyQuery, KEY_QUERY, saveResponse } from './key-queries.ts';
 import { isPlausible, LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 import { isOlderThanRing } from './user-events.ts';
@@ -27,7 +28,7 @@ const MAX_QUERY_BYTES = 1024;
 const MAX_RESPONSE_BYTES = 1024;
 /** Maximum local queries awaiting responses. */
 const MAX_PENDING = 256;
-/** Maximum key changes awaiting the disk. The oldest has most likely timed out at its sender. */
+/** Maximum key changes awaiting the disk. Further ones time out at their senders. */
 const MAX_UNSAVED = 256;
 const TIMEOUT_MULT = 16;
 const RELAY_PROTOCOL = 5;
@@ -123,9 +124,14 @@ export class Queries {
     this.#context.effects.push({ kind: 'query-done', token: pending.token, responses: pending.responses });
   }
 
-  /** Responds to the key changes that waited for the disk. */
+  /** Applies the oldest key change if it was saved, and responds to it. */
   onKeyringSaved(error: string | undefined): void {
-    for (const query of this.#unsaved.splice(0)) this.#respond(query, 0, saveResponse(error));
+    const query = this.#unsaved.shift();
+    if (query === undefined) return;
+    if (error === undefined) handleKeyQuery(query.name, query.payload, this.#context.config.keyring);
+    this.#respond(query, 0, saveResponse(error));
+    for (let next = this.#unsaved[0]; next && !this.#startKeyQuery(next); next = this.#unsaved[0])
+      this.#unsaved.shift();
   }
 
   #isNew(query: Query): boolean {
@@ -157,17 +163,18 @@ export class Queries {
       this.#respondToConflict(query);
       return;
     }
-    const result = handleKeyQuery(query.name, query.payload, this.#context.config.keyring);
-    if (result === undefined) {
-      log(this.#context, 'WARN', `Unhandled internal query '${query.name.slice(6)}'`);
-      return;
-    }
-    if (result !== 'accepted') {
-      this.#respond(query, 0, result);
-      return;
-    }
-    if (this.#unsaved.push(query) > MAX_UNSAVED) this.#unsaved.shift();
-    this.#context.effects.push({ kind: 'keyring-changed' });
+    const mustWait = this.#unsaved.length > 0 && query.name !== KEY_QUERY.list;
+    if (mustWait ? this.#unsaved.length < MAX_UNSAVED : this.#startKeyQuery(query)) this.#unsaved.push(query);
+  }
+
+  /** Tries a query on a copy of the keyring, so that a change that cannot be saved has no effect. @returns whether it is being saved */
+  #startKeyQuery(query: Query): boolean {
+    const draft = new Keyring(this.#context.config.keyring.keys);
+    const result = handleKeyQuery(query.name, query.payload, draft);
+    if (result === undefined) log(this.#context, 'WARN', `Unhandled internal query '${query.name.slice(6)}'`);
+    else if (result === 'accepted') this.#context.effects.push({ kind: 'save-keyring', keys: draft.keys });
+    else this.#respond(query, 0, result);
+    return result === 'accepted';
   }
 
   /** Responds with the local record of the conflicting name, unless the name is this node's own. */

@@ -438,7 +438,7 @@ describe('queries', () => {
     const bench = new Bench(undefined, new Keyring([first]));
     const ask = (id: number, name: string, key: Uint8Array) => {
       const effects = bench.receive(query({ id, flags: 0, name, payload: keyRequest.encode({ key }) }));
-      const isChanged = effects.some((effect) => effect.kind === 'keyring-changed');
+      const isChanged = effects.some((effect) => effect.kind === 'save-keyring');
       expect(answers(effects)).toHaveLength(isChanged ? 0 : 1);
       const [answer] = answers(isChanged ? bench.step({ kind: 'keyring-saved', error: undefined }) : effects);
       return { ...(answer && keyResponse.decode(answer.payload)), isChanged };
