@@ -44,6 +44,20 @@ test('a registered row that moves above the header is refused, and so not pruned
   expect(read('10.0.0.1,80\nIP,Port\n10.0.0.2,80', registered).problems[0]).toContain('above the header');
 });
 
+test('an unregistered row above the header needs -header-row', () => {
+  const registered = after('IP,Port\n10.0.0.2,80');
+  const text = '10.0.0.1,80\nIP,Port\n10.0.0.2,80';
+  expect(read(text, registered).problems[0]).toContain('add -header-row 2');
+  expect(read(text, { ...registered, headerRow: 2 }).ids).toEqual(['x-10.0.0.2-80']);
+});
+
+test('a new row that looks like a header does not change the columns of the registered rows below it', () => {
+  const registered = after('Name,Host\nweb,web1\ndb,db1');
+  const text = 'Name,Host\nweb,web1\nhost,service\ndb,db1';
+  expect(read(text).ids).not.toContain('db-db1');
+  expect(read(text, registered).ids).toEqual(['web-web1', 'host-service', 'db-db1']);
+});
+
 test('a column takes new credentials only if the owner already stores some in it', () => {
   const [plain, secret] = ['IP,Notes\n10.0.0.1,old', 'IP,Notes\n10.0.0.1,password: a'];
   const next = `${secret}\n10.0.0.2,password: b`;

@@ -1,13 +1,12 @@
 /**
- * Chooses the layout with which a table's instances are registered. IDs derive from the layout, so another guess, after an
- * upgrade or an edit, would replace every instance. Options and an address column's title are never overruled.
+ * Chooses the layout with which a table's instances are registered. IDs derive from the layout, so another guess after an
+ * edit would replace every instance. Options and an address column's title are never overruled.
  */
 
-import { hostAndPort } from '../../instances/address.ts';
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import type { Registered } from '../registered.ts';
 import { parseTags, type Row, rowOf } from '../row.ts';
-import { cellText, type Table } from './cells.ts';
+import type { Table } from './cells.ts';
 import { holdsCredentials } from './content.ts';
 import { fieldOfTitle, META } from './headers.ts';
 import { addressCandidates, type ColumnLayout, type Layout, layoutOf, type SectionLayout } from './layout.ts';
@@ -31,9 +30,8 @@ export function registeredReading(table: Table, options: TableOptions): Reading 
   let most: number | undefined;
   for (const other of registered.allOwned.length > 0 ? alternatives(table, detected) : []) {
     most ??= matchedInstances(table, detected).size;
-    const matched = matchedInstances(table, other);
-    if (matched.size > most && !dropsInstance(detected, other, matched, registered))
-      [best, most] = [other, matched.size];
+    const matched = matchedInstances(table, other).size;
+    if (matched > most) [best, most] = [other, matched];
   }
   const sections = best.layout.sections.map((each) => withStoredCredentials(each, best.options, registered));
   return { ...best, layout: { ...best.layout, sections } };
@@ -43,15 +41,13 @@ function* alternatives(table: Table, detected: Reading): Generator<Reading> {
   yield* otherAddresses(table, detected);
   const { skipped, strays } = detected.layout;
   const headers = [...skipped].flatMap(([row, reason]) => (reason === 'header' ? row : []));
-  if (headers.length < 2 && strays.length === 0) return;
+  if (headers.length < 2 || strays.length > 0) return;
   const headerRow = headers.reduce((a, b) => Math.min(a, b));
   const single = varied(
     table,
     detected,
-    { headerRow, hasOneHeader: headers.length > 1 },
-    strays.length > 0
-      ? `the rows above row ${headerRow} look like instances, but are not registered and stay skipped; to confirm it, add -header-row ${headerRow}`
-      : `only row ${headerRow} is read as a header, because the rows below it are registered that way`,
+    { headerRow, hasOneHeader: true },
+    `only row ${headerRow} is read as a header, because the rows below it are registered that way`,
   );
   yield single;
   yield* otherAddresses(table, single);
@@ -116,23 +112,6 @@ function matchedInstances(table: Table, reading: Reading): Set<ServiceDefinition
         return (typeof row !== 'string' && options.registered?.owned(row)) || [];
       }),
     ),
-  );
-}
-
-/** Whether a row that `other` skips may be a registered instance, as after sorting a sheet together with its header. */
-function dropsInstance(
-  detected: Reading,
-  other: Reading,
-  matched: ReadonlySet<ServiceDefinition>,
-  { allOwned }: Registered,
-): boolean {
-  const skipped = detected.layout.strays.filter(({ number }) => other.layout.skipped.has(number));
-  const words = new Set(
-    skipped.flatMap(({ cells }) => cells.map((cell) => hostAndPort(cellText(cell)).host)),
-  );
-  return allOwned.some(
-    (each) =>
-      !matched.has(each) && [each.ID, each.Address, each.Name].some((word) => word && words.has(word)),
   );
 }
 
