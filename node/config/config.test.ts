@@ -424,6 +424,13 @@ test('warns about an ignored setting and gives the reason', () => {
   ]);
 });
 
+test('-dev with server = false is a client with a data directory', () => {
+  const dev = (tree) => build(tree, true);
+  expect(dev({ data_dir: '/data' })).toMatchObject({ isServer: true, dataDir: undefined });
+  expect(dev({ data_dir: '/data', server: false })).toMatchObject({ isServer: false, dataDir: '/data' });
+  expect(() => dev({ server: false })).toThrow('data_dir cannot be empty');
+});
+
 test('performance.http_threads is ignored, and the 0 that init wrote gets no warning', () => {
   const warningsAt = (http_threads: number) => build({ ...valid, performance: { http_threads } }).warnings;
   expect(warningsAt(0)).toEqual([]);

@@ -96,7 +96,7 @@ function impliedBy(tree: Tree): Tree {
 }
 
 function settingsFrom(tree: Tree, isDev: boolean, host: HostFacts): Settings {
-  const isServer = isDev || tree.server === true;
+  const isServer = (tree.server ?? isDev) === true;
   const problems: [key: string, text: string][] = [];
   const settings = fromTree(SETTINGS, tree, {
     context: host,
@@ -132,8 +132,7 @@ function serviceProblem(
 
 /** Fills in values that derive from several settings. */
 function withDerivedValues(given: Settings, isDev: boolean, host: HostFacts): Config {
-  const isServer = isDev || given.isServer;
-  const { bindAddress, clientAddresses, bootstrapExpect } = given;
+  const { bindAddress, clientAddresses, bootstrapExpect, isServer } = given;
   const advertiseAddress = given.advertiseAddress || detectAdvertiseAddress(bindAddress, host.interfaces);
   const advertiseAddressWan = given.advertiseAddressWan || advertiseAddress;
   const family = (address: string) => (isIPv4(address) ? 'ipv4' : 'ipv6');
@@ -143,10 +142,9 @@ function withDerivedValues(given: Settings, isDev: boolean, host: HostFacts): Co
   return {
     ...given,
     isDev,
-    isServer,
     bootstrap: given.bootstrap || isSingleServer,
     bootstrapExpect: isSingleServer ? 0 : bootstrapExpect,
-    dataDir: isDev ? undefined : given.dataDir,
+    dataDir: isDev && isServer ? undefined : given.dataDir,
     primaryDatacenter: given.primaryDatacenter || given.datacenter,
     advertiseAddress,
     advertiseAddressWan,
@@ -184,7 +182,7 @@ function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
     each.startsWith('unix://'),
   );
   const problems: readonly (readonly [isProblem: boolean, text: string | undefined, ...keys: string[]])[] = [
-    [!isDev && dataDir === undefined, 'data_dir cannot be empty', 'data_dir'],
+    [!(isDev && isServer) && dataDir === undefined, 'data_dir cannot be empty', 'data_dir'],
     [dataDir !== undefined, dataDir && host.dataDirProblem?.(dataDir), 'data_dir'],
     [expects && isDev, "'bootstrap_expect > 0' not allowed in dev mode", 'bootstrap_expect'],
     [expects && !isServer, "'bootstrap_expect > 0' requires 'server = true'", 'bootstrap_expect', 'server'],
@@ -207,6 +205,13 @@ function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
       'alt_domain',
     ],
     [true, listenerConflict(config)],
+    [config.autopilot.MinQuorum < 0, 'autopilot.min_quorum cannot be negative', 'autopilot.min_quorum'],
+    [
+      config.ports.sidecarMin > config.ports.sidecarMax,
+      'sidecar_min_port must be less than sidecar_max_port. To disable, set both to zero.',
+      'ports.sidecar_min_port',
+      'ports.sidecar_max_port',
+    ],
     [hasSocket && !/^\d*$/.test(group), `invalid group specified: ${group}`, 'unix_sockets.group'],
     [hasSocket && !/^[0-7]{0,4}$/.test(mode), `invalid mode specified: ${mode}`, 'unix_sockets.mode'],
     [

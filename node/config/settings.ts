@@ -88,10 +88,15 @@ export const SETTINGS = struct('', {
       );
     },
   ),
-  primaryDatacenter: lowerCase(
-    text('Datacenter that is authoritative for replicated data such as ACLs. Defaults to `datacenter`.', {
-      self: 'PrimaryDatacenter',
-    }),
+  primaryDatacenter: checked(
+    lowerCase(
+      text('Datacenter that is authoritative for replicated data such as ACLs. Defaults to `datacenter`.', {
+        self: 'PrimaryDatacenter',
+      }),
+    ),
+    (given) =>
+      !/^[a-z0-9_-]*$/.test(given) &&
+      `primary_datacenter can only contain lowercase alphanumeric, - or _ characters. received: ${JSON.stringify(given)}`,
   ),
   dataDir: transformed(
     text('Directory for everything that must survive a restart.', { flag: 'data-dir', self: 'DataDir' }),
@@ -105,7 +110,7 @@ export const SETTINGS = struct('', {
       }),
       (given, host: HostFacts) => given || host.hostname,
     ),
-    (given) => given === '' && 'node_name cannot be empty',
+    (given) => given.trim() === '' && 'node_name cannot be empty',
   ),
   nodeId: checked(
     lowerCase(text('UUID that identifies the node. Generated on first start if unset.', { flag: 'node-id' })),
@@ -125,6 +130,7 @@ export const SETTINGS = struct('', {
     file: 'server',
     flag: 'server',
     self: 'ServerMode',
+    dev: true,
   }),
   bootstrap: bool('Lets this server form a cluster alone and elect itself.', {
     flag: 'bootstrap',
@@ -172,7 +178,10 @@ export const SETTINGS = struct('', {
       flag: 'advertise-wan',
       self: 'AdvertiseAddrWAN',
     }),
-    (given) => isAnyAddress(given) && 'Advertise WAN address cannot be 0.0.0.0, :: or [::]',
+    (given) => {
+      if (isAnyAddress(given)) return 'Advertise WAN address cannot be 0.0.0.0, :: or [::]';
+      return given !== '' && isIP(given) === 0 && `advertise_addr_wan: invalid ip address: ${given}`;
+    },
   ),
   locality: struct('', {
     region: text('Region that the node is in.'),
@@ -457,7 +466,11 @@ export const SETTINGS = struct('', {
         default: 200,
       },
     ),
-    kvMaxValueSize: int('Maximum size of a KV value in bytes.', { default: 524_288, self: 'KVMaxValueSize' }),
+    kvMaxValueSize: int('Maximum size of a KV value in bytes.', {
+      default: 524_288,
+      min: 0,
+      self: 'KVMaxValueSize',
+    }),
     memoryMaxBytes: checked(
       int(
         'Memory within which requests and connections are admitted, in bytes. 0 uses that of the machine or cgroup.',
@@ -473,6 +486,7 @@ export const SETTINGS = struct('', {
     ),
     txnMaxReqLen: int('Maximum size of a transaction request in bytes.', {
       default: 524_288,
+      min: 0,
       self: 'TxnMaxReqLen',
     }),
     rpcRate: float(
@@ -561,15 +575,19 @@ export const SETTINGS = struct('', {
     old: ['ui_dir'],
     flag: 'ui-dir',
   }),
-  uiContentPath: transformed(
-    text('URL path of the web UI.', {
-      self: 'UIConfig.ContentPath',
-      file: 'ui_config.content_path',
-      old: ['ui_content_path'],
-      flag: 'ui-content-path',
-      default: '/ui/',
-    }),
-    (given) => `/${given.replace(/^\/+|\/+$/g, '')}/`.replace('//', '/'),
+  uiContentPath: checked(
+    transformed(
+      text('URL path of the web UI.', {
+        self: 'UIConfig.ContentPath',
+        file: 'ui_config.content_path',
+        old: ['ui_content_path'],
+        flag: 'ui-content-path',
+        default: '/ui/',
+      }),
+      (given) => `/${given.replace(/^\/+|\/+$/g, '')}/`.replace('//', '/'),
+    ),
+    (given) =>
+      /^\/v\d+\/$/.test(given) && `ui-content-path cannot have 'v[0-9]'. received: ${JSON.stringify(given)}`,
   ),
 
   // Services, checks and watches.

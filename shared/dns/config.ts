@@ -35,10 +35,13 @@ export const DNS_SETTINGS = struct(
     ),
     disableCompression: bool('Disables name compression.'),
     soa: struct('The SOA record, in seconds.', {
-      refresh: int('The interval at which secondary servers refresh the zone.', { default: 3600 }),
-      retry: int('The delay before a secondary server retries a failed refresh.', { default: 600 }),
-      expire: int('How long a secondary server may serve the zone without a refresh.', { default: 86_400 }),
-      minTtl: int('The negative-caching TTL, which is also the TTL of the SOA record.'),
+      refresh: int('The interval at which secondary servers refresh the zone.', { default: 3600, min: 0 }),
+      retry: int('The delay before a secondary server retries a failed refresh.', { default: 600, min: 0 }),
+      expire: int('How long a secondary server may serve the zone without a refresh.', {
+        default: 86_400,
+        min: 0,
+      }),
+      minTtl: int('The negative-caching TTL, which is also the TTL of the SOA record.', { min: 0 }),
     }),
     enableAdditionalNodeMetaTxt: bool('Adds node metadata as TXT records to A, AAAA and SRV answers.', {
       default: true,

@@ -46,11 +46,6 @@ export const DIFFERENCES: readonly Difference[] = [
   { row: 'An invalid `snapshot_agent` block', refusedBy: 'proconsul', error: /snapshot_agent\./ },
   { row: 'A negative `max_header_bytes`', refusedBy: 'proconsul', error: /max_header_bytes cannot be/ },
   {
-    row: '`-dev` with `server = false`',
-    refusedBy: 'consul',
-    error: /'bootstrap = true' requires|Config must provide a DataDir/,
-  },
-  {
     row: 'An IPv6 address in brackets',
     refusedBy: 'consul',
     error: /invalid ip address: \[|^bind_addr cannot be empty/,
@@ -61,17 +56,6 @@ export const DIFFERENCES: readonly Difference[] = [
     error: /failed to initialize telemetry/,
   },
   { row: 'An empty `check` in a service', refusedBy: 'consul', error: /check "": TTL must|'watches\[0\]'/ },
-  {
-    row: 'A host name or port in `advertise_addr_wan`',
-    refusedBy: 'consul',
-    error: /advertise_addr_wan: invalid|^node_name cannot|^primary_datacenter can only/,
-  },
-  { row: 'A negative size', refusedBy: 'consul', error: /overflows uint|^sidecar_min_port must/ },
-  {
-    row: 'A `ui_config.content_path` such as `/v1/`',
-    refusedBy: 'consul',
-    error: /^ui-content-path cannot have/,
-  },
   { row: '`raft_protocol` other than 3', refusedBy: 'consul', error: /^raft_protocol version/ },
   {
     row: '`server_rejoin_age_max` below six hours',
