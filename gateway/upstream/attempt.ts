@@ -192,6 +192,11 @@ const ABANDONMENTS: Readonly<Record<AbandonReason | 'client left', UpstreamError
   'cut off': new UpstreamError('abandoned', 'the agent has lost the leader'),
 };
 
+/** Whether the agent's side ended the connection while it may have had the request. */
+export function isDisconnection(error: UpstreamError | undefined): boolean {
+  return error?.kind === 'broken' && error !== ABANDONMENTS.unresponsive;
+}
+
 function concerns(reason: AbandonReason, request: PoolRequest): boolean {
   const { isRead, prefer } = request.kind;
   if (reason === 'new leader') return prefer.kind === 'leader';

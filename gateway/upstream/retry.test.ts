@@ -434,3 +434,41 @@ test.each([
   const response = await runUntilSettled(send(internalRead(`/v1/kv/a${query}`, [])));
   expect([response.status, requested.length, new Set(requested).size]).toEqual([status, attempts, attempts]);
 });
+
+describe('a request that agents drop', () => {
+  const TRANSACTION = { method: 'PUT', target: '/v1/txn' };
+
+  test.each([
+    ['on Node.js', true, { replay: 'always', idempotency: 'read-only' }, 'Check their logs'],
+    ['on Workers', false, { replay: 'always', idempotency: 'read-only' }, 'Check their logs'],
+    ['with an idempotency key', true, { replay: 'once' }, 'may or may not have been made'],
+  ])('reaches only two of them %s', async (_, onNode, kind, advice) => {
+    isLongRunning = onNode;
+    const send = await setUp();
+    script = () => 'broken';
+    await expect(runUntilSettled(send(request(kind, TRANSACTION)))).rejects.toMatchObject({
+      status: 502,
+      message: expect.stringContaining(advice),
+    });
+    expect(requested).toHaveLength(2);
+  });
+
+  test('goes on if they were known to be failing', async () => {
+    const send = await setUp();
+    for (const node of pool.nodes()) pool.note(node, 'broken', env.clock.monotonicMs());
+    script = () => (requested.length < 2 ? 'broken' : reply(200, 'true'));
+    expect(textOf(await runUntilSettled(send(request({ replay: 'always' }))))).toBe('true');
+  });
+
+  test('goes on if it is a blocking query that outlasts a rolling restart', async () => {
+    const send = await setUp();
+    let attempts = 0;
+    script = async () => {
+      if (++attempts === 3) return reply(200, 'changed');
+      env.clock.advance(5000);
+      throw new UpstreamError('broken', 'restarted');
+    };
+    const watch = internalRead('/v1/kv/a?index=5&wait=1m', []);
+    expect(textOf(await runUntilSettled(send(watch)))).toBe('changed');
+  });
+});

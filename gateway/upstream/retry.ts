@@ -8,7 +8,7 @@ import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
 import { NOTHING_CHANGED } from '../../shared/http/write-outcome.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import type { RequestKind } from '../http/request-kind.ts';
-import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
+import { type Attempt, isBlockingQuery, isDisconnection, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { Resumptions } from './resumptions.ts';
@@ -33,11 +33,18 @@ interface Outcome {
 interface Sent {
   readonly node: PoolNode;
   readonly atMs: number;
+  /** Whether the agent was in working order, as far as the gateway knew. */
+  readonly wasHealthy: boolean;
   readonly pending: Promise<UpstreamResponse>;
 }
 
 /** Workers allow 50 subrequests, and each attempt may also poll the pool. */
 const MAX_WORKERS_ATTEMPTS = 20;
+/**
+ * A request may itself be what ends an agent, so it is given up once this many have dropped it. One would let a crash
+ * of the leader fail requests.
+ */
+const MAX_DROPS = 2;
 /** Retry budget added by each request. */
 const RETRY_RATIO = 0.2;
 const BACKOFF: Backoff = { initialMs: 20, maxMs: 500, jitter: [0.5, 1.5] };
@@ -73,7 +80,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
 
   /** Whether the agent can serve the request now, instead of holding it until an election ends. */
   const isReady = (node: PoolNode, { kind }: PoolRequest, failingForMs: number): boolean => {
-    if (!node.isAlive || node.circuit.state !== 'closed') return false;
+    if (!isHealthy(node)) return false;
     if (node.isLeader || kind.prefer.kind !== 'leader') return true;
     return failingForMs >= DETOUR_AFTER_MS && poller.hasLeader();
   };
@@ -87,6 +94,10 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     return attempts < servers.length ? 'elsewhere' : 'answer';
   };
 
+  /** Workers cannot tell a dropped request from an agent that was already down, which is routine for client agents. */
+  const isDrop = ({ node, wasHealthy }: Sent, { error }: Outcome): boolean =>
+    wasHealthy && isDisconnection(error) && (upstream.isLongRunning || node.role === 'server');
+
   /** @param first the attempt that began at `startedMs`, unless no agent was eligible */
   const retry = async (request: PoolRequest, startedMs: number, first?: Sent): Promise<UpstreamResponse> => {
     const { kind, cancel } = request;
@@ -99,6 +110,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     let doubted: PoolNode | undefined;
     let refusal: UpstreamError | undefined;
     let attempts = 0;
+    let droppedBy: readonly PoolNode[] = [];
     let failedNode: PoolNode | undefined;
     let freeResends = FREE_RESENDS;
     // A leader change moves each request a few times at most, which cannot cause a retry storm.
@@ -117,7 +129,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
       // A retried blocking query uses the remaining wait.
       const left = last && blocking ? withWait(request, blocking.waitMs - (atMs - startedMs)) : request;
-      return { node, atMs, pending: attempt(attemptOn(node, left)) };
+      return { node, atMs, wasHealthy: isHealthy(node), pending: attempt(attemptOn(node, left)) };
     };
     for (let pauses = 0, sent = first ?? send(); ; sent = send()) {
       let isImmediate = false;
@@ -145,7 +157,10 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
         if (endedMs - sent.atMs >= SETTLED_MS && isLongLived) {
           deadlineMs = endedMs + retryForMs;
           freeResends = FREE_RESENDS;
+          droppedBy = [];
         }
+        if (isDrop(sent, last)) droppedBy = [...droppedBy, sent.node];
+        if (droppedBy.length >= MAX_DROPS) throw dropped(droppedBy, kind, last.error);
         const hasAlternative = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
         isImmediate = hasAlternative && prefer.kind !== 'only' && endedMs <= deadlineMs;
       }
@@ -165,8 +180,9 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     budget.add(RETRY_RATIO);
     const node = pick(request, NONE_TRIED, atMs);
     if (node === undefined) return retry(request, atMs);
+    const wasHealthy = isHealthy(node);
     const pending = attempt(attemptOn(node, request));
-    const failed = () => retry(request, atMs, { node, atMs, pending });
+    const failed = () => retry(request, atMs, { node, atMs, wasHealthy, pending });
     return pending.then((response) => (mayBeFailure(request, response) ? failed() : response), failed);
   };
 }
@@ -190,6 +206,10 @@ function attemptOn(node: PoolNode, request: PoolRequest): Required<Omit<Attempt,
     mayWait: request.mayWait,
     node,
   };
+}
+
+function isHealthy({ circuit, isAlive }: PoolNode): boolean {
+  return isAlive && circuit.state === 'closed';
 }
 
 function mayBeFailure({ requestId }: PoolRequest, response: UpstreamResponse): boolean {
@@ -260,6 +280,14 @@ export function unknownAdvice({ replay }: RequestKind): string {
 
 function outcomeUnknown({ url }: PoolNode, kind: RequestKind, cause?: UpstreamError): ConsulError {
   const text = `The connection to ${url} closed before a response arrived. ${unknownAdvice(kind)}`;
+  return new ConsulError('outcome-unknown', 502, text, { cause });
+}
+
+function dropped(nodes: readonly PoolNode[], kind: RequestKind, cause?: UpstreamError): ConsulError {
+  const advice =
+    kind.idempotency === 'read-only' ? 'Check their logs before you retry.' : unknownAdvice(kind);
+  const urls = nodes.map(({ url }) => url).join(' and ');
+  const text = `The connections to ${urls} closed before a response arrived, so the request was not sent again. ${advice}`;
   return new ConsulError('outcome-unknown', 502, text, { cause });
 }
 
