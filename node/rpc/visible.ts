@@ -10,7 +10,7 @@ import type { InstanceDefinition } from '../../shared/model/instance-definition.
 import type { KvVersions } from '../../shared/model/kv-versions.ts';
 import type { PreparedQuery, QueryMatches } from '../../shared/model/prepared-query.ts';
 import type { Session } from '../../shared/model/session.ts';
-import type { TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
+import type { TxnOutcome, TxnSubject } from '../../shared/model/txn.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
 import type { AclFilter } from '../acl/caller.ts';
 import { configEntryPermissions } from './required-permissions.ts';
@@ -124,7 +124,7 @@ export function visibleOutcome(outcome: TxnOutcome, filter: AclFilter): TxnOutco
     : { ...outcome, Results: filter.list(outcome.Results, (result) => canReadResult(result, filter)) };
 }
 
-function canReadResult({ Check, KV, Node, Service }: TxnResult, filter: AclFilter): boolean {
+export function canReadResult({ Check, KV, Node, Service }: TxnSubject, filter: AclFilter): boolean {
   if (KV !== undefined) return filter.canRead('key', KV.Key);
   if (Node !== undefined) return filter.canRead('node', Node.Node);
   if (Service !== undefined) return filter.canRead('service', Service.Service);

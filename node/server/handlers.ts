@@ -4,6 +4,7 @@ import type { Env } from '../../shared/env.ts';
 import type { GossipMember } from '../gossip/types.ts';
 import type { LazyList } from '../lib/lazy-list.ts';
 import type { Steps } from '../lib/steps.ts';
+import type { AclView } from '../rpc/access.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import type { QueryResult } from '../state/query-result.ts';
 import type { Tables } from '../state/tables.ts';
@@ -35,12 +36,8 @@ export interface ReadHandler<Args, Result> {
    * @throws ConsulError or Refusal
    */
   query(tables: Tables, args: Args): HandlerResult<Result> | Steps<HandlerResult<Result>>;
-  /** Replaces `query` for a view with `canReadNode`. */
-  queryVisible?(
-    tables: Tables,
-    args: Args,
-    canReadNode: (node: string) => boolean,
-  ): Steps<HandlerResult<Result>>;
+  /** Replaces `query` if the view's result cannot be derived from the unfiltered one. Returns undefined if it can. */
+  queryVisible?(tables: Tables, args: Args, view: AclView): Steps<HandlerResult<Result>> | undefined;
   /** For ACL-filtered callers: the underlying query, and how to aggregate its filtered result. */
   parts?(args: Args): Aggregation<Result> | undefined;
 }

@@ -154,6 +154,8 @@ export const TxnResult = struct(
   { name: 'TxnResult' },
 );
 export type TxnResult = Static<typeof TxnResult>;
+/** The part of a result that decides who may read it. */
+export type TxnSubject = Omit<TxnResult, 'KV'> & { readonly KV?: { readonly Key: string } };
 
 export const TxnError = struct(
   'The error of one operation.',

@@ -80,6 +80,19 @@ describe('planning an import', () => {
     expect(calls[1]).toMatchObject({ path: '/v1/kv/old', query: { cas: 7, flags: '9' } });
   });
 
+  test('reads in smaller transactions if the stored values are large', async () => {
+    const call = async ({ body }) => {
+      const operations = JSON.parse(new TextDecoder().decode(body));
+      if (operations.length > 2) throw new Error('the results of the transaction are too large');
+      return responseOf({ Results: operations.map(({ KV }) => stored(KV.Key, 'a', 5)) });
+    };
+    const keys = [...'abcde'].map((key) => wanted(key, 'a'));
+    expect(await planImport(call, 'dc1', { keys, problems: [] })).toMatchObject({
+      unchanged: 5,
+      problems: [],
+    });
+  });
+
   test('does not take an unreadable key for a new one', async () => {
     const call = async () => responseOf({ Results: null });
     const { problems } = await planImport(call, 'dc1', { keys: [wanted('secret', '')], problems: [] });

@@ -1,6 +1,7 @@
 /** Compares imported keys with the stored ones, and plans writes that overwrite only what the preview showed. */
 
 import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
+import { readInParts } from '../../../shared/catalog/transaction-batches.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import { ApiError, type CallApi } from '../api.ts';
@@ -26,7 +27,8 @@ export async function planImport(
   const hidden: string[] = [];
   for (let at = 0; at < keys.length; at += BATCH_SIZE) {
     const batch = keys.slice(at, at + BATCH_SIZE);
-    const stored = await readStored(call, dc, batch);
+    const entries = await readInParts(batch, (part) => readStored(call, dc, part));
+    const stored = new Map(entries.map((entry) => [entry.Key, entry]));
     for (const wanted of batch) {
       const before = stored.get(wanted.key);
       if (before === undefined) hidden.push(`The token cannot read ${JSON.stringify(wanted.key)}.`);
@@ -37,17 +39,13 @@ export async function planImport(
 }
 
 /** A key that does not exist has index 0. A key that the token cannot read is absent. */
-async function readStored(
-  call: CallApi,
-  dc: string,
-  keys: readonly ImportedKey[],
-): Promise<Map<string, KvEntry>> {
+async function readStored(call: CallApi, dc: string, keys: readonly ImportedKey[]): Promise<KvEntry[]> {
   const operations = keys.map(({ key }) => ({ KV: { Verb: 'get-or-empty', Key: key } }));
   const body = new TextEncoder().encode(JSON.stringify(operations));
   const { isFound, text } = await call({ method: 'PUT', path: '/v1/txn', query: { dc }, body });
   if (!isFound) throw new ApiError(404, 'The agent does not support /v1/txn.');
   const { Results } = parseUint64Json(text) as { Results: { KV: KvEntry }[] | null };
-  return new Map(Results?.map(({ KV }) => [KV.Key, KV]));
+  return Results?.map(({ KV }) => KV) ?? [];
 }
 
 function stepsOf(

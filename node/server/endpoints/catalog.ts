@@ -12,6 +12,7 @@ import {
 import type { CheckReport } from '../../../shared/model/check-report.ts';
 import { applyFilter, compileFilter } from '../../lib/filter/apply.ts';
 import type { Steps } from '../../lib/steps.ts';
+import type { AclView } from '../../rpc/access.ts';
 import {
   catalogDeregister,
   catalogListNodes,
@@ -73,7 +74,11 @@ export const catalogHandlers = [
   readFromTables(catalogListNodes, (tables, args) =>
     filteredAndSorted(tables, listNodes(tables, args.nodeMeta), Node, args, (node) => node.Node),
   ),
-  { ...readFromTables(catalogListServices, serviceNames), queryVisible: serviceNames },
+  {
+    ...readFromTables(catalogListServices, serviceNames),
+    queryVisible: (tables: Tables, args: ServiceNamesArgs, { canReadNode }: AclView) =>
+      canReadNode && serviceNames(tables, args, canReadNode),
+  },
   readFromTables(catalogServiceNodes, listInstances),
   changesOf(catalogServiceChanges, listInstances),
   readFromTables(catalogNodeServices, (tables, args) => {
@@ -216,9 +221,14 @@ function runeText(character: string): string {
   return `U+${code} '${character}'`;
 }
 
+interface ServiceNamesArgs {
+  readonly nodeMeta: Readonly<Record<string, string>>;
+  readonly filter?: string;
+}
+
 function serviceNames(
   tables: Tables,
-  { nodeMeta, filter }: { readonly nodeMeta: Readonly<Record<string, string>>; readonly filter?: string },
+  { nodeMeta, filter }: ServiceNamesArgs,
   canReadNode?: (node: string) => boolean,
 ): Steps<QueryResult<Record<string, string[]>>> {
   return listServices(tables, nodeMeta, filter ? compileFilter(ServiceNode, filter) : undefined, canReadNode);

@@ -12,7 +12,6 @@ import {
   txnApply,
   txnRead,
 } from '../../rpc/endpoints.ts';
-import { setKey } from '../../state/kv/kv.ts';
 import { Harness } from '../testing/harness.ts';
 import {
   check,
@@ -191,8 +190,7 @@ describe('key verbs', () => {
   });
 
   it('return fresh results after a change', () => {
-    const before = read(txnKv('get-or-empty', 'k'));
-    expect(read(txnKv('get-or-empty', 'k'))).toBe(before);
+    expect(read(txnKv('get-or-empty', 'k')).Results).toMatchObject([{ KV: { Value: null } }]);
     harness.write(kvApply, kvWrite('set', 'k', 'v'));
     expect(read(txnKv('get-or-empty', 'k')).Results).toMatchObject([{ KV: { Value: 'dg==' } }]);
   });
@@ -249,13 +247,4 @@ describe('catalog verbs', () => {
       `2 check "nope" on node "n1" doesn't exist`,
     ]);
   });
-});
-
-it('a write transaction can read a tree larger than the call argument limit', () => {
-  // Write directly to the store, since one command per key would be slow.
-  harness.store.change(harness.index, 0, (change) => {
-    for (let i = 0; i < 200_000; i++) setKey(change, { key: `tree/${i}`, value: '', flags: 0 });
-  });
-  const { Results } = apply(txnKv('get-tree', 'tree/'), txnKv('set', 'after', { value: bytes('1') }));
-  expect(Results).toHaveLength(200_001);
 });

@@ -2,10 +2,23 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome } from '../../../shared/model/txn.ts';
+import { AclFilter } from '../../acl/caller.ts';
+import type { Steps } from '../../lib/steps.ts';
+import type { AclView } from '../../rpc/access.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
+import { canReadResult } from '../../rpc/visible.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import { hasLockDelay } from '../../state/kv/kv.ts';
+import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
-import { applyTransaction, isBulkTransaction, lockProblem, readTransaction } from '../../state/writes/txn.ts';
+import {
+  applyTransaction,
+  isBulkTransaction,
+  lockProblem,
+  oversizedOutcome,
+  readTransaction,
+} from '../../state/writes/txn.ts';
+import type { ResultVisibility } from '../../state/writes/txn-results.ts';
 import { logCommand } from '../commands/commands.ts';
 import { entryAdmission } from '../meta-key-admission.ts';
 import { checkNodeId, namedService } from './catalog.ts';
@@ -20,11 +33,14 @@ const transaction = logCommand(
 );
 
 export const txnHandlers = [
-  readFromTables(txnRead, (tables, args) => {
-    const problems = problemsOf(tables, args.ops, Number.POSITIVE_INFINITY);
-    if (problems === undefined) return readTransaction(tables, args.ops);
-    return { value: problems, indexOf: () => 1, topics: [] };
-  }),
+  {
+    ...readFromTables(txnRead, (tables, { ops }) => read(tables, ops)),
+    queryVisible(tables: Tables, { ops }: { readonly ops: readonly TxnOp[] }, { authorizer }: AclView) {
+      const filter = new AclFilter(authorizer);
+      const hidesAllKeys = authorizer.visibilityKey('key') === 'none';
+      return read(tables, ops, { canRead: (subject) => canReadResult(subject, filter), hidesAllKeys });
+    },
+  },
   writeByCommand(
     txnApply,
     [transaction],
@@ -39,9 +55,22 @@ export const txnHandlers = [
         nowMs: context.env.clock.nowMs(),
       });
     },
-    ({ ops }, { env }, tables) => problemsOf(tables, ops, env.clock.nowMs()),
+    ({ ops }, { env }, tables) =>
+      problemsOf(tables, ops, env.clock.nowMs()) ??
+      // A follower of the previous release would hold all results, and run out of memory at every replay.
+      (clusterLevel(tables) < 10 ? oversizedOutcome(tables, ops) : undefined),
   ),
 ];
+
+function* read(
+  tables: Tables,
+  ops: readonly TxnOp[],
+  visibility?: ResultVisibility,
+): Steps<QueryResult<TxnOutcome>> {
+  const problems = problemsOf(tables, ops, Number.POSITIVE_INFINITY);
+  if (problems !== undefined) return { value: problems, indexOf: () => 1, topics: [] };
+  return yield* readTransaction(tables, ops, visibility);
+}
 
 /** Validates the operations up front. If any is invalid, only these errors are reported. */
 function problemsOf(tables: Tables, ops: readonly TxnOp[], nowMs: number): TxnOutcome | undefined {

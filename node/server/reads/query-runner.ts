@@ -140,11 +140,10 @@ export class QueryRunner {
       const sum = parts.sum(found.value);
       return { ...found, value: isSteps(sum) ? yield* sum : sum };
     }
-    const found = yield* view.canReadNode && handler.queryVisible
-      ? handler.queryVisible(moment.tables, args as never, view.canReadNode)
-      : this.#part({ handler, args, view: undefined }, moment);
+    const found = yield* handler.queryVisible?.(moment.tables, args as never, view) ??
+      this.#part({ handler, args, view: undefined }, moment);
     const visible = { ...found, ...(yield* filterResult(handler.endpoint.name, found.value, args, view)) };
-    if (view.canReadNode) return { ...visible, isFiltered: true };
+    if (view.canReadNode || found.isFiltered) return { ...visible, isFiltered: true };
     if (typeof args !== 'object' || args === null || !('filter' in args) || !args.filter) return visible;
     // Whether hidden entries match an expression would disclose them, one guess at a time.
     const { isFiltered = false } = yield* this.#part(

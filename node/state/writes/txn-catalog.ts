@@ -34,12 +34,9 @@ interface Target {
   remove(change: Change): Steps<void>;
 }
 
-/**
- * @returns undefined if the verb is not a read
- * @throws Refusal
- */
-export function readCatalogOp(tables: Tables, op: CatalogOp): readonly TxnResult[] | undefined {
-  return op.verb === 'get' ? existing(targetOf(tables, op)) : undefined;
+/** @throws Refusal if the object does not exist */
+export function readCatalogOp(tables: Tables, op: CatalogOp): TxnResult {
+  return existing(targetOf(tables, op));
 }
 
 /**
@@ -51,11 +48,11 @@ export function* applyCatalogOp(change: Change, op: CatalogOp): Steps<readonly T
   switch (op.verb) {
     case 'set':
       yield* target.ensure(change);
-      return existing(target);
+      return [existing(target)];
     case 'cas':
       if (String(target.modifyIndex() ?? 0) !== op.index) stale('set', target);
       yield* target.ensure(change);
-      return existing(target);
+      return [existing(target)];
     case 'delete':
       yield* target.remove(change);
       return [];
@@ -92,10 +89,10 @@ export function isBulkCatalogOp(tables: Tables, op: CatalogOp): boolean {
   }
 }
 
-function existing(target: Target): readonly TxnResult[] {
+function existing(target: Target): TxnResult {
   const found = target.found();
   if (found === undefined) throw new Refusal(`${target.name} doesn't exist`);
-  return [found];
+  return found;
 }
 
 function stale(action: 'set' | 'delete', target: Target): never {

@@ -1,11 +1,18 @@
 /** Atomic transactions over KV and the catalog. */
 
-import type { KvEntry } from '../../../shared/model/kv.ts';
-import type { TxnError, TxnKvOp, TxnOp, TxnOutcome, TxnResult } from '../../../shared/model/txn.ts';
-import { inSteps, mapInChunks, type Steps } from '../../lib/steps.ts';
+import { TXN_RESULTS_TOO_LARGE } from '../../../shared/catalog/transaction-batches.ts';
+import {
+  isTxnWrite,
+  type TxnError,
+  type TxnKvOp,
+  type TxnOp,
+  type TxnOutcome,
+} from '../../../shared/model/txn.ts';
+import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import { quoted } from '../catalog/catalog-writes.ts';
 import type { Change } from '../change.ts';
 import { BULK_THRESHOLD, Refusal, RolledBack } from '../change.ts';
+import { clusterLevel } from '../cluster-level.ts';
 import { byteText, keysFrom } from '../collections/byte-text.ts';
 import { packBytes } from '../collections/packed-bytes.ts';
 import {
@@ -19,22 +26,35 @@ import {
   setKeyIfUnchanged,
   unlockKey,
 } from '../kv/kv.ts';
-import { entriesUnder, entryOf, keyRecord } from '../kv/kv-queries.ts';
+import { keyRecord } from '../kv/kv-queries.ts';
 import type { QueryResult } from '../query-result.ts';
 import type { KvRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';
-import { type Topic, topic } from '../topics.ts';
 import { applyCatalogOp, isBulkCatalogOp, readCatalogOp } from './txn-catalog.ts';
+import { type ResultVisibility, TxnResults } from './txn-results.ts';
+
+/** A transaction's results, and the rule for their size. */
+interface Run {
+  readonly results: TxnResults;
+  /** Such an entry has a higher limit, and reports every later operation as failed too. */
+  readonly isBelowLevel10: boolean;
+}
+
+const TOO_LARGE = `${TXN_RESULTS_TOO_LARGE}: the limit is 16 MiB. Split it, or read a large tree with GET /v1/kv/PREFIX?recurse`;
 
 /**
  * Applies all operations.
  *
- * @throws Undone if any fails, with an outcome that lists every error
+ * @throws RolledBack if any fails, with an outcome that lists the errors
  */
 export function* applyTransaction(change: Change, ops: readonly TxnOp[]): Steps<TxnOutcome> {
-  const { outcome } = yield* outcomeOf(ops, (op) => applyOp(change, op));
+  const run = { results: new TxnResults(), isBelowLevel10: clusterLevel(change.tables) < 10 };
+  const outcome = yield* outcomeOf(ops, run, (op) => applyOp(change, op, run));
   if (outcome.Errors !== null) throw new RolledBack(outcome);
-  return outcome;
+  if (!run.results.isOverLimit) return outcome;
+  // The caller gets this error. The partial results stay, so that the outcome is too large to be stored for a retry, as on older servers.
+  const refusal = { refused: `The transaction was applied, but ${TOO_LARGE}` };
+  return { ...outcome, ...refusal };
 }
 
 /** Whether any operation reads or changes enough to need incremental apply. */
@@ -46,93 +66,99 @@ export function isBulkTransaction(tables: Tables, ops: readonly TxnOp[]): boolea
   });
 }
 
-/** Limit on the total size of the results, since a transaction can read the same tree many times. */
-const MAX_RESULT_BYTES = 256 * 1024 * 1024;
-const RESULTS_PER_STEP = 1024;
-
-/** Runs a read-only transaction. */
-export function* readTransaction(tables: Tables, ops: readonly TxnOp[]): Steps<QueryResult<TxnOutcome>> {
-  const { bytes, outcome } = yield* outcomeOf(ops, (op) => readOp(tables, op) ?? unknownVerb(op));
-  return {
-    value: outcome,
-    indexOf: () => 1,
-    topics: [...new Set(ops.flatMap(topicsOf))],
-    weightBytes: 512 + bytes,
-  };
+/** Runs a read-only transaction. It has no topics, because it never blocks and is too large to cache. */
+export function* readTransaction(
+  tables: Tables,
+  ops: readonly TxnOp[],
+  visibility?: ResultVisibility,
+): Steps<QueryResult<TxnOutcome>> {
+  const run = { results: new TxnResults(visibility), isBelowLevel10: false };
+  const value = yield* outcomeOf(ops, run, (op) => readOp(tables, op, run));
+  return { value, indexOf: () => 1, topics: [], isFiltered: value.Errors === null && run.results.isFiltered };
 }
 
-type Results = readonly TxnResult[] | Steps<readonly TxnResult[]>;
+/** The outcome of a write transaction whose reads alone would exceed the limit now. Otherwise undefined. */
+export function oversizedOutcome(tables: Tables, ops: readonly TxnOp[]): TxnOutcome | undefined {
+  const run = { results: new TxnResults(), isBelowLevel10: false };
+  const { Errors } = runToCompletion(outcomeOf(ops, run, (op) => readOp(tables, op, run)));
+  return run.results.isOverLimit ? { Results: null, Errors: Errors?.slice(-1) ?? [] } : undefined;
+}
 
+/** @param perform returns whether it knows the verb */
 function* outcomeOf(
   ops: readonly TxnOp[],
-  run: (op: TxnOp) => Results,
-): Steps<{ readonly outcome: TxnOutcome; readonly bytes: number }> {
-  const results: TxnResult[] = [];
+  run: Run,
+  perform: (op: TxnOp) => Steps<boolean>,
+): Steps<TxnOutcome> {
   const errors: TxnError[] = [];
-  let bytes = 0;
   for (const [i, op] of ops.entries()) {
     try {
-      const made = run(op);
-      for (const result of yield* inSteps(made)) {
-        bytes += weightOf(result);
-        if (results.push(result) % RESULTS_PER_STEP === 0) yield;
-      }
-      if (bytes > MAX_RESULT_BYTES) throw new Refusal('the results of the transaction are too large');
+      if (!(yield* perform(op))) throw new Refusal(`unknown ${VERB_KINDS[op.kind]} verb ${quoted(op.verb)}`);
+      if (isFull(run)) throw new Refusal(run.isBelowLevel10 ? TXN_RESULTS_TOO_LARGE : TOO_LARGE);
     } catch (thrown) {
       if (!(thrown instanceof Refusal)) throw thrown;
       errors.push({ OpIndex: i, What: thrown.message });
     }
+    if (isFull(run) && !run.isBelowLevel10) break;
+    yield;
   }
-  const outcome = errors.length > 0 ? { Results: null, Errors: errors } : { Results: results, Errors: null };
-  return { outcome, bytes };
-}
-
-function* applyOp(change: Change, op: TxnOp): Steps<readonly TxnResult[]> {
-  const read = readOp(change.tables, op);
-  if (read !== undefined) return yield* inSteps(read);
-  return (
-    (op.kind === 'kv' ? yield* applyKvOp(change, op) : yield* applyCatalogOp(change, op)) ?? unknownVerb(op)
-  );
-}
-
-/** Returns undefined if the verb is not a read. */
-function readOp(tables: Tables, op: TxnOp): Results | undefined {
-  return op.kind === 'kv' ? readKvOp(tables, op) : readCatalogOp(tables, op);
+  return errors.length > 0 ? { Results: null, Errors: errors } : { Results: run.results.held, Errors: null };
 }
 
 const VERB_KINDS = { kv: 'KV', node: 'Node', service: 'Service', check: 'Check' } as const;
 
-function unknownVerb(op: TxnOp): never {
-  throw new Refusal(`unknown ${VERB_KINDS[op.kind]} verb ${quoted(op.verb)}`);
+function isFull({ isBelowLevel10, results }: Run): boolean {
+  return isBelowLevel10 ? results.isOverLimitBelowLevel10 : results.isOverLimit;
 }
 
-function readKvOp(tables: Tables, op: TxnKvOp): Results | undefined {
+/** @returns whether the verb is known */
+function* applyOp(change: Change, op: TxnOp, run: Run): Steps<boolean> {
+  if (!isTxnWrite(op)) return yield* readOp(change.tables, op, run);
+  if (op.kind === 'kv') {
+    const record = yield* applyKvOp(change, op);
+    if (record !== undefined) run.results.addKey(withoutValue(record));
+    return true;
+  }
+  const results = yield* applyCatalogOp(change, op);
+  for (const result of results ?? []) run.results.add(result);
+  return results !== undefined;
+}
+
+/** @returns whether the verb is a read */
+function* readOp(tables: Tables, op: TxnOp, run: Run): Steps<boolean> {
+  const { results } = run;
+  if (op.kind !== 'kv') {
+    if (op.verb === 'get') results.add(readCatalogOp(tables, op));
+    return op.verb === 'get';
+  }
   const { key } = op;
   const record = keyRecord(tables, key);
   switch (op.verb) {
     case 'get':
       if (record === undefined) throw new Refusal(`key ${quoted(key)} doesn't exist`);
-      return [{ KV: entryOf(record) }];
+      results.addKey(record);
+      return true;
     case 'get-or-empty':
-      return [{ KV: record === undefined ? emptyEntry(key) : entryOf(record) }];
+      results.addKey(record ?? { ...ABSENT, key });
+      return true;
     case 'get-tree':
-      return treeResults(tables, key);
+      yield* tables.kv.scanInSteps(keysFrom(byteText(key)), (each) => !isFull(run) && results.addKey(each));
+      return true;
     case 'check-index':
-      return [withoutValue(checkedIndex(record, op))];
+      results.addKey(withoutValue(checkedIndex(record, op)));
+      return true;
     case 'check-session':
-      return [withoutValue(checkedSession(record, op))];
+      results.addKey(withoutValue(checkedSession(record, op)));
+      return true;
     case 'check-not-exists':
       if (record !== undefined) throw new Refusal(`key ${quoted(key)} exists`);
-      return [];
+      return true;
     default:
-      return undefined;
+      return false;
   }
 }
 
-function* treeResults(tables: Tables, prefix: string): Steps<readonly TxnResult[]> {
-  const { value } = yield* entriesUnder(tables, prefix);
-  return yield* mapInChunks(value, (entries) => entries.map((entry) => ({ KV: entry })));
-}
+const ABSENT = { value: '', flags: 0, session: '', lockIndex: 0, createIndex: 0, modifyIndex: 0 };
 
 function checkedIndex(record: KvRecord | undefined, { key, index }: TxnKvOp): KvRecord {
   if (record === undefined) throw new Refusal(`failed to check index, key ${quoted(key)} doesn't exist`);
@@ -149,8 +175,8 @@ function checkedSession(record: KvRecord | undefined, { key, session }: TxnKvOp)
   );
 }
 
-/** Returns undefined if the verb is not a write. */
-function* applyKvOp(change: Change, op: TxnKvOp): Steps<readonly TxnResult[] | undefined> {
+/** @returns the key's new record, or undefined for a deletion */
+function* applyKvOp(change: Change, op: TxnKvOp): Steps<KvRecord | undefined> {
   const { key } = op;
   const write = { key, value: packBytes(op.value ?? NO_BYTES), flags: op.flags };
   switch (op.verb) {
@@ -173,15 +199,15 @@ function* applyKvOp(change: Change, op: TxnKvOp): Steps<readonly TxnResult[] | u
       return written(change, key);
     case 'delete':
       deleteKey(change, key);
-      return [];
+      return undefined;
     case 'delete-cas':
       if (!deleteKeyIfUnchanged(change, key, Number(op.index))) stale('delete', key);
-      return [];
+      return undefined;
     case 'delete-tree':
       yield* deleteTree(change, key);
-      return [];
-    default:
       return undefined;
+    default:
+      throw new Error(`state: ${quoted(op.verb)} is not a write`);
   }
 }
 
@@ -198,35 +224,12 @@ export function lockProblem(tables: Tables, key: string, nowMs: number): string 
     : `failed to lock key ${quoted(key)}, lock is already held`;
 }
 
-function written({ tables }: Change, key: string): readonly TxnResult[] {
+function written({ tables }: Change, key: string): KvRecord {
   const record = keyRecord(tables, key);
   if (record === undefined) throw new Error('state: a key is gone that was just written');
-  return [withoutValue(record)];
+  return record;
 }
 
-function withoutValue(record: KvRecord): TxnResult {
-  return { KV: entryOf({ ...record, value: '' }) };
-}
-
-function emptyEntry(key: string): KvEntry {
-  return { LockIndex: 0, Key: key, Flags: 0, Value: null, CreateIndex: 0, ModifyIndex: 0 };
-}
-
-function topicsOf(op: TxnOp): Topic[] {
-  switch (op.kind) {
-    case 'kv':
-      return [op.verb === 'get-tree' ? topic.kvTree(op.key) : topic.kvKey(op.key)];
-    case 'node':
-      return op.node.ID === '' ? [topic.node(op.node.Node)] : [topic.nodes];
-    case 'service':
-      return [topic.node(op.node)];
-    case 'check':
-      return [topic.node(op.check.Node), topic.nodeChecks(op.check.Node)];
-    default:
-      return op satisfies never;
-  }
-}
-
-function weightOf({ KV }: TxnResult): number {
-  return 160 + (KV?.Value?.length ?? 0);
+function withoutValue(record: KvRecord): KvRecord {
+  return { ...record, value: '' };
 }

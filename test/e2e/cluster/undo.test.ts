@@ -329,3 +329,14 @@ test('-author does not list a busy key of other authors', async () => {
   expect(out).toContain('1 to restore, 0 left alone');
   expect(out + err).toContain('too often to tell');
 });
+
+test('a snapshot restores keys whose values exceed the results of one transaction', async () => {
+  for (let i = 0; i < 30; i++) await call('PUT', `kv/huge/${i}`, randomBytes(500_000));
+  const file = join(folder, 'huge.snap');
+  expect((await cli(['snapshot', 'save', file])).code).toBe(0);
+  const before = await call('GET', 'kv/huge/7?raw');
+  await call('PUT', 'kv/huge/7', 'oops');
+  const { out, err } = await cli(['undo', `-snapshot=${file}`, '-key=huge/', '-yes']);
+  expect(out, err).toContain('Restored 1 object');
+  expect(await call('GET', 'kv/huge/7?raw')).toBe(before);
+});

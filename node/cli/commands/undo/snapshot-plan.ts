@@ -3,7 +3,7 @@
 import { statSync } from 'node:fs';
 import { CATALOG_DEFINITIONS_PATH, idKey, type Send } from '../../../../shared/apply/registry.ts';
 import { inParallel } from '../../../../shared/async/in-parallel.ts';
-import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/catalog/transaction-batches.ts';
+import { batches, MAX_TXN_OPERATIONS, readInParts } from '../../../../shared/catalog/transaction-batches.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AclPolicy, AclRole } from '../../../../shared/model/acl.ts';
@@ -93,12 +93,13 @@ export async function readSnapshotPlan(
 /** A transaction can name keys that a URL cannot. A missing key has index 0, and one that the token cannot read is omitted. */
 async function readKeys(client: ApiClient, keys: readonly string[]): Promise<Map<string, KvEntry>> {
   const found = new Map<string, KvEntry>();
-  for (const batch of batches(keys, (key) => JSON.stringify(key).length, MAX_TXN_OPERATIONS)) {
-    const body = JSON.stringify(batch.map((Key) => ({ KV: { Verb: 'get-or-empty', Key } })));
+  const read = async (part: readonly string[]) => {
+    const body = JSON.stringify(part.map((Key) => ({ KV: { Verb: 'get-or-empty', Key } })));
     const response = await client.send({ method: 'PUT', path: '/v1/txn', body });
-    for (const { KV } of decodeJsonResponse<TxnOutcome>(response).value.Results ?? [])
-      if (KV) found.set(KV.Key, KV);
-  }
+    return decodeJsonResponse<TxnOutcome>(response).value.Results ?? [];
+  };
+  for (const batch of batches(keys, (key) => JSON.stringify(key).length, MAX_TXN_OPERATIONS))
+    for (const { KV } of await readInParts(batch, read)) if (KV) found.set(KV.Key, KV);
   return found;
 }
 
