@@ -1,44 +1,39 @@
 /** A priority queue of deadlines. */
 
+import TinyQueue from 'tinyqueue';
+
 interface Entry<T> {
   readonly dueMs: number;
   readonly order: number;
   readonly item: T;
 }
 
-/** Invariant: `#heap` is a binary heap by (dueMs, order), so equal deadlines come out in the order they were set. */
+/** Equal deadlines come out in the order in which they were set. */
 export class DeadlineQueue<T> {
-  readonly #heap: Entry<T>[] = [];
+  #heap = new TinyQueue<Entry<T>>([], compare);
   #order = 0;
 
   /** The earliest deadline, or undefined if the queue is empty. */
   get nextDueMs(): number | undefined {
-    return this.#heap[0]?.dueMs;
+    return this.#heap.peek()?.dueMs;
   }
 
   /** @param order decides between equal deadlines */
   set(dueMs: number, item: T, order = this.#order++): void {
-    const entry = { dueMs, order, item };
-    const heap = this.#heap;
-    let at = heap.length;
-    heap.push(entry);
-    while (at > 0) {
-      const parentAt = (at - 1) >> 1;
-      const parent = heap[parentAt];
-      if (parent === undefined || !isBefore(entry, parent)) break;
-      heap[at] = parent;
-      at = parentAt;
-    }
-    heap[at] = entry;
+    this.#heap.push({ dueMs, order, item });
   }
 
   get first(): Entry<T> | undefined {
-    return this.#heap[0];
+    return this.#heap.peek();
   }
 
   /** Removes and yields the entries due by `nowMs`. Entries may be added during iteration. */
   *takeDue(nowMs: number): Iterable<{ readonly dueMs: number; readonly item: T }> {
-    for (let first = this.#heap[0]; first !== undefined && first.dueMs <= nowMs; first = this.#heap[0]) {
+    for (
+      let first = this.#heap.peek();
+      first !== undefined && first.dueMs <= nowMs;
+      first = this.#heap.peek()
+    ) {
       this.removeFirst();
       yield first;
     }
@@ -46,7 +41,7 @@ export class DeadlineQueue<T> {
 
   /** Like `nextDueMs`, but first discards obsolete items from the front of the queue. */
   nextWantedMs(isWanted: (item: T) => boolean): number | undefined {
-    for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
+    for (let first = this.#heap.peek(); first !== undefined; first = this.#heap.peek()) {
       if (isWanted(first.item)) return first.dueMs;
       this.removeFirst();
     }
@@ -56,35 +51,15 @@ export class DeadlineQueue<T> {
   /** Removes obsolete items once they are the majority, which bounds the heap's size. */
   compact(wanted: number, isWanted: (item: T) => boolean): void {
     if (this.#heap.length <= 2 * wanted + 64) return;
-    for (const { dueMs, item } of this.#heap.splice(0)) if (isWanted(item)) this.set(dueMs, item);
+    const entries = this.#heap.data.filter(({ item }) => isWanted(item));
+    this.#heap = new TinyQueue(entries, compare);
   }
 
   removeFirst(): void {
-    const last = this.#heap.pop();
-    if (last !== undefined && this.#heap.length > 0) this.#sink(last);
-  }
-
-  /** Places an entry at the root and sifts it down. */
-  #sink(entry: Entry<T>): void {
-    const heap = this.#heap;
-    let at = 0;
-    for (;;) {
-      let childAt = 2 * at + 1;
-      let child = heap[childAt];
-      if (child === undefined) break;
-      const right = heap[childAt + 1];
-      if (right !== undefined && isBefore(right, child)) {
-        childAt += 1;
-        child = right;
-      }
-      if (!isBefore(child, entry)) break;
-      heap[at] = child;
-      at = childAt;
-    }
-    heap[at] = entry;
+    this.#heap.pop();
   }
 }
 
-function isBefore<T>(a: Entry<T>, b: Entry<T>): boolean {
-  return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.order < b.order);
+function compare<T>(a: Entry<T>, b: Entry<T>): number {
+  return a.dueMs === b.dueMs ? a.order - b.order : a.dueMs - b.dueMs;
 }
