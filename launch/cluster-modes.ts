@@ -1,7 +1,7 @@
 /** The agent and gateway settings of each kind of local cluster. */
 
 import { join } from 'node:path';
-import { parseEnv } from 'node:util';
+import { envVariables } from '../shared/formats/env-file.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import { consulSettings, createConsulTokens, type SecuritySettings } from './consul.ts';
 
@@ -40,7 +40,7 @@ export function installation(cluster: Cluster): ClusterMode {
     assignsAddresses: false,
     agent: async (role) => ({ settings: JSON.parse(cluster.readInitFile(`${role}/agent.json`)) }),
     gateway: (name) => ({
-      ...parseEnv(cluster.readInitFile('gateway/gateway.env')),
+      ...envVariables(cluster.readInitFile('gateway/gateway.env'), 'gateway.env'),
       GATEWAY_STATE_DIR: join(cluster.folder, `${name}-state`),
     }),
   };
@@ -80,7 +80,7 @@ export function securedConsul(program: string, mode: ClusterMode, cluster: Clust
     }),
     beforeGateways: (urls) =>
       createConsulTokens(urls, cluster.token, {
-        gateway: parseEnv(cluster.readInitFile('gateway/gateway.env')).GATEWAY_TOKEN ?? '',
+        gateway: envVariables(cluster.readInitFile('gateway/gateway.env'), 'gateway.env').GATEWAY_TOKEN ?? '',
         discovery: cluster.readInitFile('discovery.token').trim(),
       }),
   };

@@ -3,8 +3,8 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { parseEnv } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
+import { envVariables } from '../../../shared/formats/env-file.ts';
 import { readNamedFile } from '../../../shared/node/text-file.ts';
 import { RECOMMENDED } from '../../../shared/recommended-settings.ts';
 import { makeFolder, writeFileAtomic } from '../../agent/data-dir.ts';
@@ -242,7 +242,7 @@ function withServerLists(files: Files, servers: readonly Server[], former: Forme
   ) => [...new Set([...list.filter((entry) => !removed.includes(entry)), ...servers.map(entryOf)])];
   const ofGateway = (text: string) =>
     text.replace(/^([ \t]*(?:export[ \t]+)?GATEWAY_NODES[ \t]*=)[ \t]*(.*)/gm, (_, start, value) => {
-      const urls = parseEnv(`URLS=${value}`).URLS?.match(/[^,\s]+/g) ?? [];
+      const urls = envVariables(`URLS=${value}`, GATEWAY_FILE).URLS?.match(/[^,\s]+/g) ?? [];
       return `${start}${updated(urls, former.addresses.map(serverUrl), ({ address }) => serverUrl(address)).join(',')}`;
     });
   const ofAgent = (text: string) =>

@@ -1,8 +1,8 @@
 /** Reads what a secondary datacenter shares with the primary from the directory that `init` wrote for the primary. */
 
 import { join } from 'node:path';
-import { parseEnv } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
+import { envVariables } from '../../../shared/formats/env-file.ts';
 import { readNamedFile, readTextFile } from '../../../shared/node/text-file.ts';
 
 export interface PrimaryDatacenter {
@@ -39,7 +39,7 @@ export function readPrimaryDatacenter(folder: string, replicationTokenFile: stri
     gossipKey: textAt(server, 'encrypt', serverFile),
     tokens: {
       agent: textAt(server, 'acl.tokens.agent', serverFile),
-      gateway: textAt(parseEnv(read(gatewayFile)), 'GATEWAY_TOKEN', gatewayFile),
+      gateway: textAt(envVariables(read(gatewayFile), gatewayFile), 'GATEWAY_TOKEN', gatewayFile),
       replication,
     },
   };

@@ -1,5 +1,6 @@
 /** Reads `.env` and `.properties` files as keys. Any line may hold a secret, so messages quote none. */
 
+import { envAssignments, UNBALANCED_QUOTES } from '../../formats/env-file.ts';
 import type { Entry } from '../documents/entry.ts';
 import { DocumentError, lineFinder } from '../documents/node.ts';
 import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
@@ -33,30 +34,16 @@ export function settingEntries(text: string, file: string, format: keyof typeof 
 
 /** Follows Node's `--env-file`, but refuses the lines that Node drops or truncates. */
 function* envSettings(text: string): Generator<Setting> {
-  const lineAt = lineFinder(text);
-  const token =
-    /\s+|#[^\n]*|(?:export[ \t]+)?([\p{L}\p{N}_.-]+)[ \t]*=(?:[ \t]*("[^"]*"|'[^']*'|`[^`]*`))?([^\n]*)/uy;
-  while (token.lastIndex < text.length) {
-    const line = lineAt(token.lastIndex);
-    const match = token.exec(text);
-    if (match === null)
-      throw new DocumentError(line, 'expected NAME=value; quote a value that has several lines');
-    const [, key, quoted, rest = ''] = match;
-    if (key === undefined) continue;
-    const plain = rest.replace(/\s#.*/s, '').trim();
-    if (quoted ? /^[^#]/.test(plain) : /^["'`]/.test(plain))
-      throw new DocumentError(
-        line,
-        'unbalanced quotes; enclose the value in quotes that it does not contain',
-      );
-    if (!quoted && plain.includes('#'))
+  const assignments = envAssignments(text, (line, problem) => new DocumentError(line, problem));
+  for (const { line, name: key, quote, source } of assignments) {
+    const isDoubleQuoted = quote === '"';
+    if (isDoubleQuoted && source.includes('"')) throw new DocumentError(line, UNBALANCED_QUOTES);
+    if (quote === '' && source.includes('#'))
       throw new DocumentError(
         line,
         '"#" may start a comment; quote the value, or put a space before the comment',
       );
-    const source = quoted?.slice(1, -1) ?? plain;
-    const isDoubleQuoted = quoted?.[0] === '"';
-    const mayExpand = quoted?.[0] !== "'" && /\$[{(A-Za-z_]/.test(source);
+    const mayExpand = quote !== "'" && /\$[{(A-Za-z_]/.test(source);
     const warning =
       mayExpand || (isDoubleQuoted && /\\[^n]/.test(source))
         ? 'variables, and escapes other than \\n, are stored as written; use single quotes to confirm it'
