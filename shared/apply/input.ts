@@ -94,10 +94,3 @@ export function formatOfName(fileName: string): Format | undefined {
 export function nameOfFile(fileName: string): string {
   return idPart(fileName.replace(/^.*[/\\]|\.\w+$/g, ''));
 }
-
-/** The encoding that a byte order mark declares. */
-export function declaredEncoding([a, b, c]: Uint8Array): string | undefined {
-  if (a === 0xff && b === 0xfe) return 'utf-16le';
-  if (a === 0xfe && b === 0xff) return 'utf-16be';
-  return a === 0xef && b === 0xbb && c === 0xbf ? 'utf-8' : undefined;
-}

@@ -1,4 +1,8 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SAVED_FORMS } from '../testing/saved-forms.ts';
 import { createClient, optionsFromEnv } from './client.ts';
 import { fakeServer } from './testing/fake-server.ts';
 
@@ -23,6 +27,13 @@ test.each([
   [{ CONSUL_NAMESPACE: 'team' }, 'not supported'],
 ])('%j is rejected', (env, message) => {
   expect(() => optionsFromEnv(env)).toThrow(message);
+});
+
+test.each(SAVED_FORMS)('reads a token file in %s', (_, save) => {
+  const folder = mkdtempSync(join(tmpdir(), 'token-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, 'token'), save('secret\n'));
+  expect(optionsFromEnv({ CONSUL_HTTP_TOKEN_FILE: join(folder, 'token') }).token()).toBe('secret');
 });
 
 test('CONSUL_HTTP_AUTH is sent beside the token', async () => {

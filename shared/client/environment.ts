@@ -1,5 +1,6 @@
 /** Reads client options from the environment variables of Consul's CLI and Go client. */
 
+import { decodeLoosely, decodeText } from '../formats/text-encoding.ts';
 import { type ConnectionSettings, nodeFetch, UNPOOLED_FETCHES } from './node-fetch.ts';
 import type { ClientOptions } from './options.ts';
 
@@ -56,7 +57,7 @@ function isTrue(variable: Variable, name: string): boolean | undefined {
 
 function tlsSettings(variable: Variable): ConnectionSettings {
   const file = (name: string) =>
-    variable(name) && withFiles(name, (fs) => fs.readFileSync(variable(name), 'utf8'));
+    variable(name) && withFiles(name, (fs) => decodeLoosely(fs.readFileSync(variable(name))));
   const folder = variable('CONSUL_CAPATH');
   const ca =
     file('CONSUL_CACERT') ||
@@ -66,7 +67,7 @@ function tlsSettings(variable: Variable): ConnectionSettings {
           .readdirSync(folder)
           .map((name) => `${folder}/${name}`)
           .filter((path) => fs.statSync(path).isFile())
-          .map((path) => fs.readFileSync(path, 'utf8'))
+          .map((path) => decodeLoosely(fs.readFileSync(path)))
           .join('\n'),
       ));
   if ((variable('CONSUL_CACERT') || folder) && !ca.includes('-----BEGIN CERTIFICATE-----'))
@@ -86,7 +87,8 @@ function tlsSettings(variable: Variable): ConnectionSettings {
 function tokenOf(variable: Variable): ClientOptions['token'] {
   const path = variable('CONSUL_HTTP_TOKEN_FILE');
   if (path === '') return variable('CONSUL_HTTP_TOKEN');
-  const read = () => withFiles('CONSUL_HTTP_TOKEN_FILE', (fs) => fs.readFileSync(path, 'utf8')).trim();
+  const read = () =>
+    withFiles('CONSUL_HTTP_TOKEN_FILE', (fs) => decodeText(fs.readFileSync(path), path)).trim();
   let token = read() || variable('CONSUL_HTTP_TOKEN');
   return () => {
     // A file is briefly empty while it is rewritten.

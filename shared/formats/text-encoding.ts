@@ -1,54 +1,63 @@
-/** Decodes text as editors and shells save it: UTF-8 or UTF-16, with or without a BOM, with any line ending. */
+/** Turns the bytes of a file into text. A byte order mark (BOM) selects UTF-8 or UTF-16, and nothing is guessed. */
 
-/** The bytes are not text in a supported encoding. The message names the file and line. */
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
+
+/** The bytes are not text in their encoding. The message names the file, the line and the remedy. */
 export class EncodingError extends Error {
   override readonly name = 'EncodingError';
 }
 
+export interface DecodeOptions {
+  /** The WHATWG label for bytes without a BOM. Default: UTF-8. */
+  readonly encoding?: string;
+  /** Ends an error message. It says how to choose `encoding`, where a user can. */
+  readonly remedy?: string;
+}
+
+/** These accept any bytes, and so would garble UTF-8 without an error. */
+const SINGLE_BYTE = /^(?:windows|iso-8859|koi8|ibm|macintosh|x-mac)/;
+
 /**
  * @param fileName used in error messages only
  * @returns the text without a BOM and with LF line endings
- * @throws EncodingError for any other encoding, since legacy code pages cannot be told apart reliably
+ * @throws EncodingError
  */
-export function decodeText(bytes: Uint8Array, fileName: string): string {
-  const encoding = encodingOf(bytes);
-  const refuse = (before: string, problem: string) =>
-    new EncodingError(
-      `${fileName}:${normalized(before).split('\n').length}: ${problem}; save the file as UTF-8`,
-    );
-  const text = decodeStrictly(bytes, encoding, false);
-  if (text === undefined) throw refuse(validPrefix(bytes, encoding), `invalid ${encoding}`);
-  const nulAt = text.indexOf('\0');
-  if (nulAt !== -1) throw refuse(text.slice(0, nulAt), 'NUL character, as in UTF-32 or binary data');
-  return normalized(text);
+export function decodeText(bytes: Uint8Array, fileName: string, options: DecodeOptions = {}): string {
+  return normalized(decodeExactly(bytes, fileName, options));
 }
 
-/** Without a BOM, UTF-16 shows in the zero byte of the first character, which is ASCII in all our formats. */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || second === 0) return 'UTF-16LE';
-  if ((first === 0xfe && second === 0xff) || first === 0) return 'UTF-16BE';
-  return 'UTF-8';
-}
-
-function decodeStrictly(bytes: Uint8Array, encoding: string, isPrefix: boolean): string | undefined {
+/** Like `decodeText`, but keeps the line endings. */
+export function decodeExactly(bytes: Uint8Array, fileName: string, options: DecodeOptions = {}): string {
+  const { encoding = 'utf-8', remedy = 'save the file as UTF-8' } = options;
+  const decoder = new TextDecoder(getBOMEncoding(bytes) ?? encoding, { fatal: true });
+  const label = decoder.encoding.toUpperCase();
+  const refusal = (problem: string, found: RegExp, shownAs = decoder.encoding) => {
+    const [before = ''] = decodeLoosely(bytes, shownAs).split(found, 1);
+    return new EncodingError(`${fileName}:${before.split('\n').length}: ${problem}; ${remedy}`);
+  };
+  let text: string;
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes, { stream: isPrefix });
+    // Without `stream`, some Node.js releases decode Windows-1252 as ISO-8859-1.
+    text = decoder.decode(bytes, { stream: true }) + decoder.decode();
   } catch {
-    // The decoder's error has no position; the caller reports a better one.
-    return undefined;
+    // The decoder's error has no position, so this names the first replacement character.
+    throw refusal(`invalid ${label}`, /\uFFFD/);
   }
+  if (text.includes('\0'))
+    throw refusal('NUL character, as in UTF-16 without a byte order mark or binary data', /\0/);
+  if (SINGLE_BYTE.test(decoder.encoding) && isUtf8BeyondAscii(bytes))
+    throw refusal(`the text is UTF-8, not ${label}`, /\P{ASCII}/u, 'utf-8');
+  return text;
 }
 
-/** Finds the text before the first invalid sequence by binary search. */
-function validPrefix(bytes: Uint8Array, encoding: string): string {
-  let text = '';
-  for (let valid = 0, invalid = bytes.length; invalid - valid > 1; ) {
-    const middle = (valid + invalid) >>> 1;
-    const decoded = decodeStrictly(bytes.subarray(0, middle), encoding, true);
-    if (decoded === undefined) invalid = middle;
-    else [valid, text] = [middle, decoded];
-  }
-  return text;
+/** Like `decodeText`, but invalid bytes become U+FFFD. For files of which only ASCII parts are used. */
+export function decodeLoosely(bytes: Uint8Array, encoding = 'utf-8'): string {
+  return normalized(new TextDecoder(getBOMEncoding(bytes) ?? encoding).decode(bytes));
+}
+
+function isUtf8BeyondAscii(bytes: Uint8Array): boolean {
+  const text = decodeLoosely(bytes);
+  return /\P{ASCII}/u.test(text) && !text.includes('\uFFFD');
 }
 
 function normalized(text: string): string {

@@ -2,13 +2,13 @@
 
 import { readFileSync } from 'node:fs';
 import { systemText } from '../formats/go-errors.ts';
-import { decodeText, EncodingError } from '../formats/text-encoding.ts';
+import { decodeLoosely, decodeText, EncodingError } from '../formats/text-encoding.ts';
 
 export { decodeText };
 
 /**
  * @returns the text without a BOM and with LF line endings
- * @throws the file system's error, or EncodingError unless the file is UTF-8 or UTF-16
+ * @throws the file system's error, or EncodingError unless the file is UTF-8, or UTF-16 with a BOM
  */
 export function readTextFile(path: string): string {
   return decodeText(readFileSync(path), path);
@@ -16,13 +16,7 @@ export function readTextFile(path: string): string {
 
 /** Like `readTextFile`, but allows any bytes around the ASCII blocks, where exporters write subject names. */
 export function readPemFile(path: string): string {
-  const bytes = readFileSync(path);
-  try {
-    return decodeText(bytes, path);
-  } catch {
-    // The caller reports a file without PEM blocks.
-    return bytes.toString('latin1');
-  }
+  return decodeLoosely(readFileSync(path));
 }
 
 /** Reads a file that a flag names. @throws Error `PREFIXopen x: no such file or directory` */

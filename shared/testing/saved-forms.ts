@@ -7,5 +7,4 @@ export const SAVED_FORMS: readonly (readonly [name: string, save: (text: string)
   ['UTF-8 with a BOM and CRLF', (text) => Buffer.from(`\uFEFF${crlf(text)}`)],
   ['UTF-16LE with CRLF', (text) => Buffer.from(`\uFEFF${crlf(text)}`, 'utf16le')],
   ['UTF-16BE', (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').swap16()],
-  ['UTF-16LE without a BOM', (text) => Buffer.from(text, 'utf16le')],
 ];

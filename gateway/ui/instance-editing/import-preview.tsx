@@ -1,13 +1,14 @@
 /** Parses the input of the import page, and plans it again whenever a column's field changes. */
 
 import { useMemo, useState } from 'preact/hooks';
-import { declaredEncoding, MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
+import { MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
 import { type KeyPolicy, readKeyPolicy } from '../../../shared/apply/key-policy.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import type * as Previews from '../../../shared/apply/preview.ts';
 import type { ParsedFile } from '../../../shared/apply/readers.ts';
 import { type RegisteredInstance, readInstances, type Send } from '../../../shared/apply/registry.ts';
 import type { TableOptions } from '../../../shared/apply/tables/options.ts';
+import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { Messages } from '../components/messages.tsx';
 import { PlanPreview } from './plan.tsx';
 import { TablePreview } from './table-preview.tsx';
@@ -38,7 +39,11 @@ export async function parseSource(
   const chosen = await Promise.all(
     files.map(async (file) => {
       const bytes = new Uint8Array(await file.arrayBuffer());
-      return { name: file.name, bytes, text: () => decode(bytes, file.name, encoding) };
+      return {
+        name: file.name,
+        bytes,
+        text: () => decodeText(bytes, file.name, { encoding, remedy: 'choose its file encoding' }),
+      };
     }),
   );
   const pasted = text === '' ? [] : [{ name: 'pasted', bytes: new Uint8Array(), text: () => text }];
@@ -78,14 +83,4 @@ export function ImportPreview({
       <PlanPreview plan={plan} skipped={skipped} apply={() => apply(plan.steps)} />
     </>
   );
-}
-
-function decode(bytes: Uint8Array, name: string, encoding: string): string {
-  try {
-    return new TextDecoder(declaredEncoding(bytes) ?? encoding, { fatal: true })
-      .decode(bytes)
-      .replace(/\r\n?/g, '\n');
-  } catch {
-    throw new Error(`${name} is not valid ${encoding}; choose its file encoding`);
-  }
 }

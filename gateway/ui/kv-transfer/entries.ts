@@ -1,6 +1,6 @@
 /** Reads the JSON of `proconsul kv export`. */
 
-import { declaredEncoding, MAX_ENTRIES, TOO_MANY } from '../../../shared/apply/input.ts';
+import { MAX_ENTRIES, TOO_MANY } from '../../../shared/apply/input.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { withoutComments } from '../../../shared/formats/json-file.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
@@ -25,15 +25,6 @@ export interface ImportedKeys {
 const FORMAT = 'the output of "proconsul kv export" is a list of objects with "key", "flags" and "value"';
 /** The fields that Consul Enterprise's export and a `?recurse` response add. */
 const IGNORED = ['namespace', 'partition', 'createindex', 'modifyindex', 'lockindex', 'session'];
-
-/** @throws Error unless the file is UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it */
-export function decodeFile(bytes: Uint8Array): string {
-  try {
-    return new TextDecoder(declaredEncoding(bytes) ?? 'utf-8', { fatal: true }).decode(bytes);
-  } catch (error) {
-    throw new Error('The file is not UTF-8 text. Save it as UTF-8.', { cause: error });
-  }
-}
 
 /**
  * @param prefix the folder that receives the keys, or ''

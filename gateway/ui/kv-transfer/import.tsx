@@ -4,13 +4,14 @@ import { useState } from 'preact/hooks';
 import { MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
 import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { Messages } from '../components/messages.tsx';
 import { PageHead } from '../components/parts.tsx';
 import { TextField } from '../instance-editing/fields.tsx';
 import { PlanPreview } from '../instance-editing/plan.tsx';
 import { useWriter } from '../instance-editing/writer.tsx';
 import { useScope } from '../scope.ts';
-import { decodeFile, readExport } from './entries.ts';
+import { readExport } from './entries.ts';
 import { planImport } from './plan.ts';
 
 interface Source {
@@ -29,7 +30,7 @@ export function KvImport({ back }: { back: string }) {
   }>();
   const plan = async (file: File): Promise<Plan<ServiceStep>> => {
     if (file.size > MAX_INPUT_BYTES) throw new Error(TOO_LARGE);
-    const text = decodeFile(new Uint8Array(await file.arrayBuffer()));
+    const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
     return planImport(call, dc, readExport(text, source.prefix.trim()));
   };
   const onSubmit = async (event: Event): Promise<void> => {

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { renderKvExport } from '../../../shared/model/kv-export.ts';
 import { responseOf } from '../testing/show-page.tsx';
-import { decodeFile, readExport } from './entries.ts';
+import { readExport } from './entries.ts';
 import { planImport } from './plan.ts';
 
 const MAX_FLAGS = 2n ** 64n - 1n;
@@ -22,7 +23,7 @@ describe('reading an export', () => {
     ['a comment', Buffer.from(`// Staging\n${EXPORT}`)],
     ["the API's field names", Buffer.from(EXPORT.replaceAll('"key"', '"LockIndex": 0, "Key"'))],
   ])('keeps binary values and 64-bit flags in a file with %s', (_, bytes) => {
-    expect(readExport(decodeFile(bytes))).toEqual({ keys: KEYS, problems: [] });
+    expect(readExport(decodeText(bytes, 'keys.json'))).toEqual({ keys: KEYS, problems: [] });
   });
 
   test.each(['copy', 'copy/'])('adds the prefix %s', (prefix) => {
@@ -33,9 +34,9 @@ describe('reading an export', () => {
     [Buffer.from(''), 'empty'],
     [Buffer.from(EXPORT.slice(0, -9)), 'not JSON'],
     [Buffer.from('{"key":"a","value":""}'), 'not a list'],
-    [Buffer.from(EXPORT, 'latin1'), 'not UTF-8'],
+    [Buffer.from(EXPORT, 'latin1'), 'keys.json:8: invalid UTF-8'],
   ])('refuses a whole file, case %#', (bytes, message) => {
-    expect(() => readExport(decodeFile(bytes))).toThrow(message);
+    expect(() => readExport(decodeText(bytes, 'keys.json'))).toThrow(message);
   });
 
   test.each([

@@ -1,6 +1,6 @@
 /** Rewrites the XML of a workbook, as any program may write it, into the subset that `read-excel-file` understands. */
 
-import { declaredEncoding } from '../input.ts';
+import { decodeExactly } from '../../formats/text-encoding.ts';
 import { UNCALCULATED } from './cells.ts';
 
 const CDATA_OR_COMMENT = /<!\[CDATA\[(.*?)(?:\]\]>|$)|<!--.*?(?:-->|$)/gs;
@@ -9,11 +9,12 @@ const NEXT_ROW_OR_REFERENCE = /<(?:\w+:)?(?:row[\s/>]|c\s[^<>]*?\br=["'][A-Z]+(\
 const FORMULA_CELL =
   /<((?:\w+:)?)c r="(\w+)"([^<>]*)>\s*<\1f\b[^<>]*(?:\/>|(?<!\/)>[^<]*<\/\1f>)\s*(<\1v\s*\/>|<\1v(?:\s[^<>]*)?>([^<]*)<\/\1v>)?\s*<\/\1c>/g;
 
-/** Decodes a part, without comments and with CDATA sections as ordinary text. */
-export function plainXml(bytes: Uint8Array): string {
-  return new TextDecoder(declaredEncoding(bytes) ?? 'utf-8')
-    .decode(bytes)
-    .replace(CDATA_OR_COMMENT, (_, text = '') => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;'));
+/** Decodes a part, without comments and with CDATA sections as ordinary text. @throws EncodingError */
+export function plainXml(bytes: Uint8Array, path: string): string {
+  return decodeExactly(bytes, path, { remedy: 'save the sheet again as .xlsx or CSV' }).replace(
+    CDATA_OR_COMMENT,
+    (_, text = '') => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;'),
+  );
 }
 
 /** Puts a reference first in every row and cell. One without a reference follows its predecessor. */

@@ -38,7 +38,7 @@ interface Sheet {
 /** @param wanted the sheet's name; '' is the first visible sheet that has content @throws LimitError, Error */
 export async function parseWorkbook(bytes: Uint8Array, fileName: string, wanted: string): Promise<Table> {
   const parts = unpack(bytes);
-  const textOf = (path: string): string => plainXml(parts.get(path) ?? new Uint8Array());
+  const textOf = (path: string): string => plainXml(parts.get(path) ?? new Uint8Array(), path);
   const listed = sheetsOf(textOf(WORKBOOK), textOf(RELATIONS));
   // A sheet that cannot be found is not an empty one.
   if (listed.length === 0 || listed.some(({ path, isHidden }) => !isHidden && !parts.has(path)))

@@ -1,11 +1,10 @@
 /** Finds, decodes and parses the input files of `apply`. */
 
-import { isAscii, isUtf8 } from 'node:buffer';
+import { isUtf8 } from 'node:buffer';
 import { createReadStream, existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import {
-  declaredEncoding,
   emptyInput,
   FLAGS_HINT,
   formatOfName,
@@ -30,7 +29,7 @@ import {
 import { messageOf } from '../../../../shared/errors.ts';
 import { systemText } from '../../../../shared/formats/go-errors.ts';
 import { shellWord } from '../../../../shared/formats/shell-word.ts';
-import { decodeText } from '../../../../shared/node/text-file.ts';
+import { type DecodeOptions, decodeLoosely, decodeText } from '../../../../shared/formats/text-encoding.ts';
 
 export interface InputOptions extends TableOptions {
   /** Of the files without a byte order mark. Default: UTF-8. */
@@ -136,7 +135,7 @@ async function readFiles(
   { encoding = '', trees = [], trimsNewline = false, allowsEmpty = false }: InputOptions,
   warnings: string[],
 ): Promise<{ files: InputFile[]; keys: KeyInput[] }> {
-  const decode = decoderFor(encoding);
+  const decoding = decodeOptions(encoding);
   const sources = paths.map((path) => ({
     path,
     names: statSync(path).isDirectory() ? inputFilesIn(path, allowsEmpty, warnings) : [path],
@@ -161,7 +160,7 @@ async function readFiles(
     files.set(statSync(name).isFile() ? realpathSync(name) : name, {
       name,
       bytes,
-      text: () => decode(bytes, name),
+      text: () => decodeText(bytes, name, decoding),
     });
   }
   const unread = sources.find(({ names }) => names.length > 0 && names.every((name) => skipped.has(name)));
@@ -181,7 +180,7 @@ async function readFiles(
 /** A file with a section of `apply` is read, because `-prune` would otherwise remove its entries. */
 function isAnsibleVariables(path: string, bytes: Buffer): boolean {
   if (!/(^|[/\\])(group|host)_vars[/\\].*\.(ya?ml|json)$/.test(path)) return false;
-  return !/(^|")(services?|keys)"?\s*:/im.test(new TextDecoder(declaredEncoding(bytes)).decode(bytes));
+  return !/(^|")(services?|keys)"?\s*:/im.test(decodeLoosely(bytes));
 }
 
 /** Binary files and text of several lines stay as they are. */
@@ -233,22 +232,12 @@ function filesIn(root: string): string[] {
   return files;
 }
 
-function decoderFor(encoding: string): (bytes: Uint8Array, file: string) => string {
-  const decoder = new TextDecoder(encoding.replace(/^cp936$/i, 'gbk') || 'utf-8', { fatal: true });
-  return (bytes, file) => {
-    const isUnicode = decoder.encoding === 'utf-8' || declaredEncoding(bytes) !== undefined;
-    // Windows-1252 accepts any bytes and would garble UTF-8. Short GBK text can be valid UTF-8 by chance.
-    if (!isUnicode && decoder.encoding === 'windows-1252' && isUtf8(bytes) && !isAscii(bytes))
-      return decodeText(bytes, file);
-    try {
-      if (isUnicode) return decodeText(bytes, file);
-      // Without `stream`, some Node.js releases decode Windows-1252 as ISO-8859-1.
-      return (decoder.decode(bytes, { stream: true }) + decoder.decode()).replaceAll('\r\n', '\n');
-    } catch (error) {
-      if (!isUnicode) throw new Error(`${file}: the file is not valid ${encoding}`);
-      throw new Error(
-        `${messageOf(error)}\nTo read another encoding, pass -encoding=gbk or -encoding=windows-1252.`,
-      );
-    }
-  };
+function decodeOptions(given: string): DecodeOptions {
+  // Windows calls GBK by its code page, which is not a standard label.
+  const encoding = given.replace(/^cp936$/i, 'gbk') || 'utf-8';
+  const remedy =
+    given === ''
+      ? 'save the file as UTF-8, or name its encoding, as in -encoding=gbk or -encoding=windows-1252'
+      : 'correct or remove -encoding';
+  return { encoding, remedy };
 }
