@@ -28,7 +28,7 @@ export interface DnsServer {
   close(): Promise<void>;
 }
 
-const DEFAULT_DNS_SERVER_LIMITS: DnsServerLimits = {
+export const DEFAULT_DNS_SERVER_LIMITS: DnsServerLimits = {
   maxConnections: 1024,
   idleTimeoutMs: 8000,
   maxPipelined: 128,
