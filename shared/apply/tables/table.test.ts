@@ -316,3 +316,8 @@ test('does not suggest turning the second of two tables side by side into Meta',
   expect(problems).toContainEqual(expect.stringContaining('put one below the other'));
   expect(flags).toBeUndefined();
 });
+
+test.each(['"web\nserver"', '\u001b[32mweb'])('the name %j gets a warning', (name) => {
+  const { warnings } = read(`Name,IP,Port\n${name},10.0.0.1,80\ndb,10.0.0.2,80`);
+  expect(warnings).toEqual([expect.stringMatching(/row 2: the name contains .* control character$/)]);
+});

@@ -102,6 +102,9 @@ function readSection(context: SectionContext, input: InputBuilder): void {
       'a word among addresses is read as a host name; if it is a title or a note, add -skip-row NUMBER',
       ({ address }) => /^\P{Ll}/u.test(address) && !looksLikeHost(address),
     );
+  warn('the name contains a line break, a tab or another control character', ({ name }) =>
+    /\p{Cc}/u.test(name),
+  );
   warn('no port', ({ address, port }) => address !== '' && port === '');
   if (!needsAddress && !options.allowsAgentAddress)
     warn(
