@@ -1,7 +1,6 @@
 /** The Hono app that handles every HTTP request on every runtime: middleware in order, then routes. Web APIs only. */
 
 import { Hono } from 'hono';
-import { GATEWAY_WARNINGS_PATH } from '../shared/model/gateway-warnings.ts';
 import { CONDITIONS_PATH } from '../shared/model/member-report.ts';
 import { routingPath } from './http/context.ts';
 import { inOrder, type Route } from './http/route.ts';
@@ -75,7 +74,6 @@ function apiRoutes(services: Services): [method: string, path: string, route: Ro
     ['ALL', '/v1/prometheus/health', ownApi(prometheusRoute(services.prometheusHealth, services))],
     ['GET', '/v1/agent/service/hold/*', agentApi(services.holds.route(proxy(services)))],
     ['GET', CONDITIONS_PATH, agentApi(withOwnTokenWarning(services, proxy(services)))],
-    ['GET', GATEWAY_WARNINGS_PATH, agentApi(withOwnTokenWarning(services, proxy(services)))],
     ['ALL', '*', agentApi(proxy(services))],
   ];
 }

@@ -23,11 +23,7 @@ const UNDESCRIBED = /^\/(?:\*|v1\/agent\/\*|ui\b.*|robots\.txt)?$/;
 test('the documented built-in endpoints match the routes', () => {
   const served = gateway.app.routes.map(({ path }) => path).filter((path) => !UNDESCRIBED.test(path));
   const described = [...Object.values(GATEWAY_OPERATIONS).map(({ path }) => path), '/openapi.json'];
-  const wrapped = [
-    OPERATIONS.agentServiceHold.route,
-    OPERATIONS.internalConditions.route,
-    OPERATIONS.internalGatewayWarnings.route,
-  ];
+  const wrapped = [OPERATIONS.agentServiceHold.route, OPERATIONS.internalConditions.route];
   expect(new Set(served)).toEqual(new Set([...described, ...wrapped]));
 });
 

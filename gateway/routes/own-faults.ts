@@ -6,8 +6,7 @@ import {
   type ConditionKind,
   DESCRIPTOR_WARNING_SHARE,
 } from '../../shared/members/conditions.ts';
-import type { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
-import type { ReportedCondition } from '../../shared/model/member-report.ts';
+import type { GatewayCondition, ReportedCondition } from '../../shared/model/member-report.ts';
 import { recentLosses } from '../../shared/telemetry/recent-losses.ts';
 import { lacksOutageDiscovery } from '../cache/outage-discovery.ts';
 import { readToken, type TokenValidator } from '../cache/token-validator.ts';
@@ -76,7 +75,7 @@ export function withOwnTokenWarning(
     const response = await live(internalRead(target, credentials(tokenOf(target, headers))));
     const listed = response.status === 200 && jsonOf(response);
     if (!Array.isArray(listed)) return respond(exchange, response);
-    const own: GatewayWarning = { Kind: 'token-rejected', Gateway: name };
+    const own: GatewayCondition = { Kind: 'token-rejected', Gateway: name };
     const body = new TextEncoder().encode(JSON.stringify([...listed, own]));
     return respond(exchange, { status: 200, headers: ['Content-Type', 'application/json'], body });
   };

@@ -2,11 +2,7 @@
 
 import { pause, repeat, type Timer } from '../../shared/env.ts';
 import type { ConditionKind } from '../../shared/members/conditions.ts';
-import { sendAsConsumerReport, toStatus, toWarnings } from '../../shared/members/released-reports.ts';
-import { isEndpointUnsupported } from '../../shared/model/api/support.ts';
-import { CONSUMER_REPORT_PATH } from '../../shared/model/consumers.ts';
-import { GATEWAY_STATUS_PATH, STATUS_INTERVAL_MS } from '../../shared/model/gateway-status.ts';
-import { GATEWAY_WARNINGS_PATH } from '../../shared/model/gateway-warnings.ts';
+import { STATUS_INTERVAL_MS } from '../../shared/model/gateway-status.ts';
 import {
   type Counts,
   MEMBER_REPORT_PATH,
@@ -120,28 +116,16 @@ export class MemberReporter {
     }
   }
 
-  /** Falls back to the routes of 0.6.0 if the agent or a server is older. */
   async #send(parts: Omit<MemberReport, 'name'>, dispatch: Dispatch): Promise<void> {
     const { name, settings } = this.#upstream;
-    const put = async (path: string, body: object): Promise<void> => {
-      const response = await dispatch({
-        ...internalRead(path, credentials(settings.token)),
-        method: 'PUT',
-        body: { kind: 'bytes', bytes: new TextEncoder().encode(JSON.stringify(body)), isChunked: false },
-        kind: kindOf('PUT', path),
-      });
-      if (response.status !== 200) throw new RefusedReport(response.status, textOf(response));
-    };
-    const report = { name, ...parts };
-    try {
-      await put(MEMBER_REPORT_PATH, report);
-    } catch (error) {
-      if (!isEndpointUnsupported(error)) throw error;
-      if (report.presence !== undefined) await put(GATEWAY_STATUS_PATH, toStatus(report));
-      const conditions = report.conditions?.map(({ kind }) => ({ Kind: kind, Gateway: name }));
-      for (const warning of toWarnings(conditions ?? [])) await put(GATEWAY_WARNINGS_PATH, warning);
-      await sendAsConsumerReport(report, (released) => put(CONSUMER_REPORT_PATH, released));
-    }
+    const bytes = new TextEncoder().encode(JSON.stringify({ name, ...parts }));
+    const response = await dispatch({
+      ...internalRead(MEMBER_REPORT_PATH, credentials(settings.token)),
+      method: 'PUT',
+      body: { kind: 'bytes', bytes, isChunked: false },
+      kind: kindOf('PUT', MEMBER_REPORT_PATH),
+    });
+    if (response.status !== 200) throw new RefusedReport(response.status, textOf(response));
   }
 }
 

@@ -3,7 +3,7 @@
 import { inParallel } from '../../shared/async/in-parallel.ts';
 import { CLUSTER_HEADER, type ClusterReport, parseReport } from '../../shared/cluster-identity.ts';
 import { type Backend, backendOfPool, POOL_PATH } from '../../shared/model/api/support.ts';
-import { levelOfRelease, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
+import { levelOfRelease } from '../../shared/wire/protocol-level.ts';
 import { type HeaderList, headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -18,7 +18,7 @@ export interface ListedAgent {
   /** It takes no new floating services. */
   readonly isDraining?: boolean;
   /** The protocol level of its release. Undefined for Consul. */
-  readonly level?: ProtocolLevel;
+  readonly level?: number;
   /** The address that it advertises; '' if it is not known. */
   readonly address?: string;
   /** It runs script and Docker checks that are registered through the API. */

@@ -14,7 +14,6 @@ import { statusLeader } from '../rpc/endpoints.ts';
 import { ClientCluster } from '../rpc/identity/client-cluster.ts';
 import {
   CLUSTER_TAG,
-  DRAIN_TAG,
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
   LOST_LINES_TAG,
@@ -24,6 +23,7 @@ import {
   SCRIPTS_TAG,
   SYNC_REFUSED_TAG,
   SYNC_STALLED_TAG,
+  takesNoFloating,
   VERSION_TAG,
 } from '../rpc/server-members.ts';
 import type { Core } from './core.ts';
@@ -192,7 +192,7 @@ function poolAgent(member: GossipMember, isSuspect: boolean, leader: string): Po
     ...(SYNC_REFUSED_TAG in member.tags && { isSyncRefused: true }),
     ...(SYNC_STALLED_TAG in member.tags && { isSyncStalled: true }),
     ...(LOST_LINES_TAG in member.tags && { hasLostLogLines: true }),
-    ...(DRAIN_TAG in member.tags && { isDraining: true }),
+    ...(takesNoFloating(member) && { isDraining: true }),
     address: member.address,
     ...(SCRIPTS_TAG in member.tags && { runsScripts: true }),
     ...(META_KEYS_TAG in member.tags && { allowsMetaKeys: true }),

@@ -17,7 +17,6 @@ import {
   ISOLATED_TAG,
   isServerMember,
   META_KEYS_TAG,
-  namesBelowLevel,
   ORPHANS_TAG,
   SYNC_REFUSED_TAG,
   SYNC_STALLED_TAG,
@@ -385,7 +384,6 @@ export function createLocal(
     defaultToken: () => tokens.default,
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
-    serversBelow: (level) => namesBelowLevel(pools.lan.members().filter(isServerMember), level),
     serversAllowMetaKeys: () =>
       pools.lan.members().some((member) => isServerMember(member) && META_KEYS_TAG in member.tags),
     createProbe: options.createProbe,

@@ -7,7 +7,6 @@ import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TRUSTED } from '../acl/caller.ts';
 import { createRemoteTokens } from '../acl/remote-tokens.ts';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
-import { upgradeRequired } from '../rpc/call-level.ts';
 import { reportConsumers } from './consumer-reports.ts';
 
 test("a lookup during an outage is reported with its token's accessor, not with the placeholder", async () => {
@@ -36,12 +35,11 @@ test("a lookup during an outage is reported with its token's accessor, not with 
   expect(accessors).toEqual(['real']);
 });
 
-test('callers are reported without their secrets, also to 0.6.0 servers', async () => {
+test('callers are reported without their secrets', async () => {
   const env = simulatedEnv(1);
   const sent = [];
   const write = async (_, { report }) => {
-    if ('counts' in report) throw upgradeRequired('this request', 7, ['s1']);
-    sent.push(report.callers?.busiest);
+    sent.push(report.counts.callers?.busiest);
   };
   const callerTable = new CallerTable(env.clock);
   callerTable.count('secret', '10.0.0.9', 5, 70);
@@ -53,12 +51,11 @@ test('callers are reported without their secrets, also to 0.6.0 servers', async 
   ]);
 });
 
-test('an agent that counts no lookups reports its clock and callers, and claims no lookups to older servers', async () => {
+test('an agent that counts no lookups reports its clock and callers, and claims no lookups', async () => {
   const env = simulatedEnv(1);
   const sent = [];
   const write = async (_, { report }) => {
     sent.push(report);
-    throw upgradeRequired('this request', 7, ['s1']);
   };
   const config = { ...DEFAULT_CONFIG, consumerReportIntervalMs: 0 };
   const core = { backend: { write }, callerTable: new CallerTable(env.clock) };

@@ -5,12 +5,10 @@ import { startReporting } from '../../shared/consumers/reporter.ts';
 import type { Env, Timer } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { sendAsConsumerReport } from '../../shared/members/released-reports.ts';
-import { isEndpointUnsupported } from '../../shared/model/api/support.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { isUnresolved } from '../acl/remote-tokens.ts';
 import type { Config } from '../config/config.ts';
-import { consumersReport, memberReport } from '../rpc/endpoints.ts';
+import { memberReport } from '../rpc/endpoints.ts';
 import type { Core } from './core.ts';
 
 export function reportConsumers(
@@ -38,12 +36,7 @@ export function reportConsumers(
     send(counts) {
       const report = { name: config.nodeName, wallMs: Math.floor(env.clock.nowMs()), counts };
       const options = { datacenter: '', token: tokens.agent };
-      return backend.write(memberReport, { source: 'agent', report }, options).catch((error: unknown) => {
-        if (!isEndpointUnsupported(error)) throw error;
-        return sendAsConsumerReport(report, (released) =>
-          backend.write(consumersReport, { source: 'agent', report: released }, options),
-        );
-      });
+      return backend.write(memberReport, { source: 'agent', report }, options);
     },
   });
 }

@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { memberReport } from '../rpc/endpoints.ts';
 import { send, startTestServer } from './testing/test-server.ts';
 
 async function start() {
@@ -70,13 +71,13 @@ test("a gateway's long name is cut as in its own reports, so that the agent's re
 
 test('a malformed report is refused before it reaches a server', async () => {
   const { server } = await start();
-  const report = { name: 'g1', intervalMs: 1000, gateways: [], lookups: [] };
+  const report = { intervalMs: 1000, gateways: [], lookups: [] };
   const lookup = { kind: 'service', name: 'web', protocol: 'http' };
   const statusOf = async (changes: object) => {
-    const body = JSON.stringify({ ...report, ...changes });
-    return (await send(server, 'PUT', '/v1/internal/proconsul/consumers', { body })).status;
+    const body = JSON.stringify({ name: 'g1', counts: { ...report, ...changes } });
+    return (await send(server, 'PUT', '/v1/internal/proconsul/member-report', { body })).status;
   };
-  server.backend.stub('Consumers.Report', () => true);
+  server.backend.stub(memberReport.name, () => true);
   expect(await statusOf({ lookups: [lookup] })).toBe(200);
   expect(server.backend.lastCall().args).toMatchObject({ source: 'gateway' });
   for (const changes of [{ count: -1 }, { protocol: 'ftp' }, { name: 'x'.repeat(257) }])

@@ -9,7 +9,6 @@ import { createClient, RegistryUnavailableError } from '../../shared/client/clie
 import { createLogger } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { isPosix } from '../../shared/testing/platform.ts';
-import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
 import { Metrics } from '../lib/metrics.ts';
 import { testCa } from '../tls/testing/certificates.ts';
 import { HANDSHAKES, LINGER_MS, MAX_LINGERING } from './refused-connections.ts';
@@ -115,24 +114,6 @@ test.runIf(isPosix)('a client that prefers HTTP/2 gets the response over HTTP/1.
   const { url } = await startFull(true);
   const { stdout } = await promisify(execFile)('curl', ['-sk', '--http2', '-w', '%{http_code}', url]);
   expect(stdout).toMatch(/limits\.http_max_conns_per_client\.\n429$/);
-});
-
-test('the upgrade of an older gateway gets no response, which would turn off its multiplexing', async () => {
-  const { exchange, refusals } = await startFull(false);
-  const head = `GET ${UPGRADE_PATH} HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: ${UPGRADE_PROTOCOL}\r\n`;
-  expect(await exchange(`${head}\r\n`)).toBe('');
-  expect(refusals()).toBe(1);
-  expect(await exchange(`${head}x-proconsul-connection-limit: report\r\n\r\n`)).toMatch(REFUSAL);
-});
-
-test('the request of an older gateway gets no response, which it would pass on', async () => {
-  const { exchange } = await startFull(false);
-  const put = (headers: string, body = '') =>
-    exchange(`PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`);
-  const cluster = 'X-Proconsul-Cluster: id\r\n';
-  expect(await put(cluster)).toBe('');
-  expect(await put(`X-Proconsul-Connection-Limit: report\r\n${cluster}`)).toMatch(REFUSAL);
-  expect(await put('', `\r\n${cluster}`)).toMatch(REFUSAL);
 });
 
 test('the client library throws the error class of a reset, which names the setting', async () => {

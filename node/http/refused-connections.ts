@@ -3,14 +3,12 @@
 import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import { type RateLimit, TokenBucket } from '../../shared/async/token-bucket.ts';
-import { CLUSTER_HEADER } from '../../shared/cluster-identity.ts';
 import type { Clock } from '../../shared/env.ts';
 import {
   CONNECTION_LIMIT_HEADER,
   CONNECTION_LIMIT_SETTING,
   TOO_MANY_CONNECTIONS,
 } from '../../shared/http/connection-limit.ts';
-import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 
 /** Refused connections that stay open for their request and response. */
@@ -88,20 +86,11 @@ function respondAfterRequest(socket: Socket, clock: Clock): void {
   const timer = clock.setTimer(REQUEST_WAIT_MS, respond);
   socket.on('error', ignore).on('end', respond).on('close', respond);
   socket.on('data', (chunk: Buffer) => {
-    if (discardedBytes === 0 && isOldGateway(chunk)) socket.destroy();
     respond();
     discardedBytes += chunk.length;
     if (discardedBytes > MAX_DISCARDED_BYTES) socket.pause();
   });
   socket.resume();
-}
-
-/** After a reset, it tries another agent. It would pass a response on to its client, or stop multiplexing for a minute. */
-function isOldGateway(firstBytes: Buffer): boolean {
-  const [head = ''] = firstBytes.toString('latin1').split('\r\n\r\n', 1);
-  const hasHeader = (name: string) => head.toLowerCase().includes(`\r\n${name}:`);
-  const isGateway = head.startsWith(`GET ${UPGRADE_PATH} `) || hasHeader(CLUSTER_HEADER);
-  return isGateway && !hasHeader(CONNECTION_LIMIT_HEADER);
 }
 
 /** Clients that prefer HTTP/2 fall back to HTTP/1.1, which needs no session. Memoized, like the options themselves. */

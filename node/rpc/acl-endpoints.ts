@@ -19,7 +19,7 @@ import {
 import { bool, int, listOf, mapOf, optional, orNull, struct, text } from '../../shared/model/schema.ts';
 import { essential, readEndpoint, writeEndpoint } from './endpoint.ts';
 
-const cas = optional(int('The `ModifyIndex` that an update expects.', { level: 6 }));
+const cas = optional(int('The `ModifyIndex` that an update expects.'));
 const isNew = bool('Whether to create the object. If false, it must exist.');
 /** By ID, or by name where the ID is ''. */
 const idOrName = { id: text(), name: text() };
@@ -113,19 +113,13 @@ export const aclLogin = writeEndpoint(
 );
 const oidcLogin = { method: text(), clientNonce: text(), meta: mapOf(text()) };
 /** Returns the provider's URL, and stores nothing. */
-export const aclOidcAuthUrl = writeEndpoint(
-  'ACL.OIDCAuthURL',
-  { ...oidcLogin, redirectUri: text() },
-  text(),
-  4,
-);
+export const aclOidcAuthUrl = writeEndpoint('ACL.OIDCAuthURL', { ...oidcLogin, redirectUri: text() }, text());
 export const aclOidcCallback = writeEndpoint(
   'ACL.OIDCCallback',
   { ...oidcLogin, state: text(), code: text() },
   AclToken,
-  4,
 );
-export const aclOidcMethodList = readEndpoint('ACL.OIDCMethodList', {}, listOf(OidcMethod), 4);
+export const aclOidcMethodList = readEndpoint('ACL.OIDCMethodList', {}, listOf(OidcMethod));
 /** Deletes the login token with this secret. */
 export const aclLogout = writeEndpoint('ACL.Logout', { secret: text() }, bool());
 

@@ -2,7 +2,7 @@
 
 import { ConsulError, RPC_ERROR_PREFIX, refused } from '../../shared/errors.ts';
 import { isList, isMap, isStruct, isUnion, type Schema, validationError } from '../../shared/model/schema.ts';
-import { BASE_LEVEL, FIRST_RELEASE, UPGRADE_REQUIRED } from '../../shared/wire/protocol-level.ts';
+import { FIRST_RELEASE, MIN_PEER_LEVEL, UPGRADE_REQUIRED } from '../../shared/wire/protocol-level.ts';
 import { type AnyEndpoint, isEndpoint } from './endpoint.ts';
 import * as declared from './endpoints.ts';
 
@@ -13,7 +13,9 @@ export const ENDPOINTS: ReadonlyMap<string, AnyEndpoint> = new Map(
 /** The highest level among the endpoint and the argument fields that are present. */
 export function levelOfCall(name: string, args: unknown): number {
   const endpoint = ENDPOINTS.get(name);
-  return endpoint === undefined ? BASE_LEVEL : Math.max(endpoint.level, levelOfValue(endpoint.args, args));
+  return endpoint === undefined
+    ? MIN_PEER_LEVEL
+    : Math.max(endpoint.level, levelOfValue(endpoint.args, args));
 }
 
 /** @param servers names of the servers below `level`; empty while the leader has yet to raise the level */
@@ -32,8 +34,8 @@ export function isUpgradeRequired(error: unknown): boolean {
 }
 
 export function levelOfValue(schema: Schema, value: unknown): number {
-  if (value === undefined) return BASE_LEVEL;
-  let level: number = schema.notes.level ?? BASE_LEVEL;
+  if (value === undefined) return MIN_PEER_LEVEL;
+  let level: number = schema.notes.level ?? MIN_PEER_LEVEL;
   for (const [part, item] of partsOf(schema, value)) level = Math.max(level, levelOfValue(part, item));
   return level;
 }

@@ -8,6 +8,7 @@ import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
 import { responseMemory } from '../../shared/http/response-memory.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Hello } from '../../shared/wire/hello.ts';
+import { outdatedPeerText } from '../../shared/wire/protocol-level.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import { levelOfCall, upgradeRequired } from './call-level.ts';
 import { bodyFrom, RELAYED_BYTES } from './chunked-body.ts';
@@ -224,7 +225,8 @@ export class ConnectionPool {
       clock,
       hello: { service: 'rpc' },
       verify: (hello) => {
-        const problem = this.#cluster?.serverProblem(address, hello);
+        const problem =
+          outdatedPeerText(`server ${address}`, hello.level) ?? this.#cluster?.serverProblem(address, hello);
         if (problem !== undefined) throw new Error(problem);
         this.#hellos.set(connection, hello);
       },

@@ -11,7 +11,7 @@ import {
   struct,
   validationError,
 } from '../../shared/model/schema.ts';
-import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
+import { MIN_PEER_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 
 declare const types: unique symbol;
 
@@ -50,7 +50,7 @@ export function readEndpoint<Args extends Fields | Schema, Result>(
   name: string,
   args: Args,
   result: Schema<Result>,
-  level: ProtocolLevel = BASE_LEVEL,
+  level: ProtocolLevel = MIN_PEER_LEVEL,
 ): ReadEndpoint<ArgsOf<Args>, Result> {
   return { kind: 'read', name, args: shapeOf(args), result, level };
 }
@@ -64,7 +64,7 @@ export function writeEndpoint<Args extends Fields | Schema, Result>(
   name: string,
   args: Args,
   result: Schema<Result>,
-  level: ProtocolLevel = BASE_LEVEL,
+  level: ProtocolLevel = MIN_PEER_LEVEL,
 ): WriteEndpoint<ArgsOf<Args>, Result> {
   return { kind: 'write', name, args: shapeOf(args), result, level };
 }

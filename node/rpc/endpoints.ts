@@ -20,7 +20,7 @@ import { CheckReport, CheckReportOutcome } from '../../shared/model/check-report
 import { ClockList } from '../../shared/model/clocks.ts';
 import { type ConfigEntry, ConfigEntryDefinition, GatewayService } from '../../shared/model/config-entry.ts';
 import { CaConfiguration, CaConfigurationUpdate, CaRoots, SignedLeaf } from '../../shared/model/connect.ts';
-import { ConsumerList, ConsumerReport } from '../../shared/model/consumers.ts';
+import { ConsumerList } from '../../shared/model/consumers.ts';
 import { Coordinate, DatacenterCoordinates, NodeCoordinate } from '../../shared/model/coordinate.ts';
 import {
   AliasedInstance,
@@ -38,7 +38,6 @@ import {
   PlacementChanges,
 } from '../../shared/model/floating.ts';
 import { GatewayStatus } from '../../shared/model/gateway-status.ts';
-import { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
 import { HistoryEntry, HistoryQuery } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
@@ -147,7 +146,6 @@ export const catalogServiceChanges = readEndpoint(
   'Catalog.ServiceChanges',
   { ...ServiceArgs.fields, ...changesArgs },
   changesOf(ServiceNode),
-  4,
 );
 /** null when the node is unknown. */
 export const catalogNodeServices = followable(
@@ -159,7 +157,7 @@ export const catalogListDatacenters = readEndpoint('Catalog.ListDatacenters', {}
 export const catalogRegister = writeEndpoint('Catalog.Register', RegisterRequest, done);
 export const catalogDeregister = writeEndpoint('Catalog.Deregister', DeregisterRequest, done);
 export const catalogReportChecks = essential(
-  writeEndpoint('Catalog.ReportChecks', CheckReport, CheckReportOutcome, 5),
+  writeEndpoint('Catalog.ReportChecks', CheckReport, CheckReportOutcome),
 );
 
 export const healthNodeChecks = readEndpoint('Health.NodeChecks', nodeArgs, listOf(HealthCheck));
@@ -180,7 +178,6 @@ export const healthServiceChanges = readEndpoint(
   'Health.ServiceChanges',
   { ...HealthServiceArgs.fields, ...changesArgs },
   changesOf(HealthEntry),
-  4,
 );
 
 /** `[]` when the key is missing, else one entry. */
@@ -200,28 +197,26 @@ export type KvVerb = KvApplyArgs['verb'];
 /** Whether the write took effect: false when a cas or lock lost. */
 export const kvApply = writeEndpoint('KVS.Apply', KvApplyArgs, bool());
 
-export const kvVersioningList = readEndpoint('KVVersions.ListPrefixes', {}, listOf(KvVersioning), 3);
+export const kvVersioningList = readEndpoint('KVVersions.ListPrefixes', {}, listOf(KvVersioning));
 export const kvVersioningEnable = writeEndpoint(
   'KVVersions.Enable',
   { prefix: text(), maxBytes: orNull(int('null keeps the current budget, or sets the default.')) },
   bool(),
-  3,
 );
-export const kvVersioningDisable = writeEndpoint('KVVersions.Disable', { prefix: text() }, bool(), 3);
-export const kvVersionsGet = readEndpoint('KVVersions.Get', { key: text() }, KvVersions, 3);
-export const kvDeletedKeys = readEndpoint('KVVersions.ListDeleted', { prefix: text() }, listOf(text()), 3);
+export const kvVersioningDisable = writeEndpoint('KVVersions.Disable', { prefix: text() }, bool());
+export const kvVersionsGet = readEndpoint('KVVersions.Get', { key: text() }, KvVersions);
+export const kvDeletedKeys = readEndpoint('KVVersions.ListDeleted', { prefix: text() }, listOf(text()));
 /** The number of removed versions. */
-export const kvVersionsPurge = writeEndpoint('KVVersions.Purge', { key: text(), isPrefix: bool() }, int(), 3);
+export const kvVersionsPurge = writeEndpoint('KVVersions.Purge', { key: text(), isPrefix: bool() }, int());
 export const kvRollback = writeEndpoint(
   'KVVersions.Rollback',
   { key: text(), version: int('0 is the previous version.'), cas: orNull(int()) },
   choice('', 'restored', 'conflict', 'missing'),
-  3,
 );
 
-export const migrationGet = readEndpoint('Migration.Get', {}, Migration, 4);
-export const migrationLedger = readEndpoint('Migration.Ledger', {}, listOf(LedgerEntry), 4);
-export const migrationUpdate = writeEndpoint('Migration.Update', MigrationUpdate, MigrationOutcome, 4);
+export const migrationGet = readEndpoint('Migration.Get', {}, Migration);
+export const migrationLedger = readEndpoint('Migration.Ledger', {}, listOf(LedgerEntry));
+export const migrationUpdate = writeEndpoint('Migration.Update', MigrationUpdate, MigrationOutcome);
 
 const SessionCreateArgs = struct('', {
   ...SESSION_FIELDS,
@@ -239,7 +234,7 @@ export const sessionNodeSessions = readEndpoint('Session.NodeSessions', { node: 
 
 /** The leader's RPC address, or '' if there is none. Served locally by any server. */
 export const statusLeader = background(readEndpoint('Status.Leader', {}, text()));
-export const statusReplica = background(readEndpoint('Status.Replica', {}, ReplicaReport, 6));
+export const statusReplica = background(readEndpoint('Status.Replica', {}, ReplicaReport));
 export const statusPeers = background(readEndpoint('Status.Peers', {}, listOf(text())));
 
 export const operatorUsage = readEndpoint('Operator.Usage', {}, Usage);
@@ -314,11 +309,10 @@ export const connectCaSign = writeEndpoint(
   'ConnectCA.Sign',
   { service: text(), publicKey: bytes('SubjectPublicKeyInfo.') },
   SignedLeaf,
-  3,
 );
 /** The intentions that apply to a destination, highest precedence first. */
 export const intentionMatch = followable(
-  readEndpoint('Intention.Match', { destination: text() }, listOf(Intention), 3),
+  readEndpoint('Intention.Match', { destination: text() }, listOf(Intention)),
 );
 
 /** A client agent's certificate request. */
@@ -363,9 +357,9 @@ export const internalServiceDump = readEndpoint(
 );
 /** All keys locked by sessions. */
 export const internalLocks = readEndpoint('Internal.Locks', {}, listOf(Lock));
-export const internalOutages = readEndpoint('Internal.Outages', {}, listOf(Outage), 6);
-export const internalRetirements = readEndpoint('Internal.Retirements', {}, listOf(Retirement), 8);
-export const internalUnknownHealth = readEndpoint('Internal.UnknownHealth', {}, listOf(UnknownHealth), 7);
+export const internalOutages = readEndpoint('Internal.Outages', {}, listOf(Outage));
+export const internalRetirements = readEndpoint('Internal.Retirements', {}, listOf(Retirement));
+export const internalUnknownHealth = readEndpoint('Internal.UnknownHealth', {}, listOf(UnknownHealth));
 /** `Internal.ServiceDump` summarized by service and ordered by name. The filter applies to its entries. */
 export const internalServiceSummary = readEndpoint(
   'Internal.ServiceSummary',
@@ -387,40 +381,23 @@ export const catalogServiceAtAddress = followable(
 
 /** History entries, newest first. */
 export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));
-export const undoList = readEndpoint('Undo.List', UndoQuery, listOf(UndoItem), 6);
-export const undoStatusGet = readEndpoint('Undo.Status', { sinceMs: int() }, UndoStatus, 6);
+export const undoList = readEndpoint('Undo.List', UndoQuery, listOf(UndoItem));
+export const undoStatusGet = readEndpoint('Undo.Status', { sinceMs: int() }, UndoStatus);
 
 /** Adds to the leader's memory. Only a change of a gateway's presence is logged. */
 export const memberReport = background(
   essential(
-    writeEndpoint(
-      'Members.Report',
-      { source: choice('', 'agent', 'gateway'), report: MemberReport },
-      done,
-      7,
-    ),
+    writeEndpoint('Members.Report', { source: choice('', 'agent', 'gateway'), report: MemberReport }, done),
   ),
 );
-export const memberConditions = readEndpoint('Members.Conditions', {}, listOf(GatewayCondition), 7);
-/** The counts of `memberReport`, from earlier releases. */
-export const consumersReport = background(
-  essential(
-    writeEndpoint(
-      'Consumers.Report',
-      { source: choice('', 'agent', 'gateway'), report: ConsumerReport },
-      done,
-      5,
-    ),
-  ),
-);
+export const memberConditions = readEndpoint('Members.Conditions', {}, listOf(GatewayCondition));
 /** An empty `service` lists the dependencies of all services. */
 export const consumersList = readEndpoint(
   'Consumers.List',
-  { service: text(), missing: optional(bool('Only names without an instance.', { level: 7 })) },
+  { service: text(), missing: optional(bool('Only names without an instance.')) },
   ConsumerList,
-  5,
 );
-export const operatorLoad = readEndpoint('Operator.Load', {}, ClusterLoad, 6);
+export const operatorLoad = readEndpoint('Operator.Load', {}, ClusterLoad);
 
 /** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = background(
@@ -428,11 +405,11 @@ export const floatingOnNode = background(
 );
 /** The placements that a node has gained, or that have changed, after the index `since`. */
 export const floatingChanges = background(
-  readEndpoint('Floating.Changes', { node: text(), since: int() }, PlacementChanges, 5),
+  readEndpoint('Floating.Changes', { node: text(), since: int() }, PlacementChanges),
 );
 /** Null if the node is not in the catalog. */
 export const floatingInventory = background(
-  readEndpoint('Floating.Inventory', { node: text() }, orNull(NodeInventory), 5),
+  readEndpoint('Floating.Inventory', { node: text() }, orNull(NodeInventory)),
 );
 /** The full definitions of the requested services that are placed on the node. */
 export const floatingGet = background(
@@ -447,21 +424,16 @@ export const floatingAliased = readEndpoint(
   'Floating.Aliased',
   { node: text(), service: text(), check: text() },
   orNull(listOf(AliasedInstance)),
-  6,
 );
-/** One condition of `memberReport`, from 0.6.0. */
-export const gatewayWarningsReport = writeEndpoint('GatewayWarnings.Report', GatewayWarning, done, 6);
-export const gatewayWarningsList = readEndpoint('GatewayWarnings.List', {}, listOf(GatewayWarning), 6);
-/** The presence and clock of `memberReport`, from 0.6.0 and `force-leave -gateway`. */
-export const gatewayStatus = background(essential(writeEndpoint('Gateway.Status', GatewayStatus, done, 6)));
-export const operatorClocks = readEndpoint('Operator.Clocks', {}, ClockList, 6);
-export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
+/** The presence of `memberReport`, from `force-leave -gateway`. */
+export const gatewayStatus = background(essential(writeEndpoint('Gateway.Status', GatewayStatus, done)));
+export const operatorClocks = readEndpoint('Operator.Clocks', {}, ClockList);
+export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService));
 /** Instances with their definitions. An empty `id` or `name` matches all. */
 export const catalogDefinitions = readEndpoint(
   'Catalog.Definitions',
-  { id: text(), name: text(), isMistaken: optional(bool('Only those with mistakes.', { level: 6 })) },
+  { id: text(), name: text(), isMistaken: optional(bool('Only those with mistakes.')) },
   listOf(InstanceDefinition),
-  3,
 );
 export const floatingList = readEndpoint('Floating.List', {}, listOf(FloatingPlace));
 /** Returns the service with its current placement. */
@@ -471,11 +443,10 @@ export const floatingPatch = writeEndpoint(
   'Floating.Patch',
   ServiceUpdate,
   int('The new generation, or 0 for an unknown ID.'),
-  7,
 );
 /** Whether each result was applied. */
 export const floatingResults = background(
-  essential(writeEndpoint('Floating.Results', FloatingResults, listOf(bool()), 5)),
+  essential(writeEndpoint('Floating.Results', FloatingResults, listOf(bool()))),
 );
 /** Used by the leader. Returns the IDs of the moved services. */
 export const floatingAssign = writeEndpoint(
@@ -487,21 +458,21 @@ export const floatingAssign = writeEndpoint(
 export const floatingDeregister = writeEndpoint('Floating.Deregister', FloatingDeregistration, int());
 /** An agent's long poll at the leader. Nothing is logged. */
 export const floatingExchange = background(
-  essential(writeEndpoint('Floating.Exchange', ExchangeRequest, ExchangeResponse, 4)),
+  essential(writeEndpoint('Floating.Exchange', ExchangeRequest, ExchangeResponse)),
 );
 /** False if no floating service has the check. Nothing is logged. */
-export const floatingHeartbeat = essential(writeEndpoint('Floating.Heartbeat', RelayedHeartbeat, bool(), 4));
+export const floatingHeartbeat = essential(writeEndpoint('Floating.Heartbeat', RelayedHeartbeat, bool()));
 /** False if there is no such floating service. Nothing is logged. */
-export const floatingRecheck = essential(writeEndpoint('Floating.Recheck', RelayedRecheck, bool(), 5));
+export const floatingRecheck = essential(writeEndpoint('Floating.Recheck', RelayedRecheck, bool()));
 /** Tells the leader that a gateway has listed the pool at this node. Nothing is logged. */
 export const floatingGateway = background(
-  essential(writeEndpoint('Floating.Gateway', { node: text(), report: GatewayReport }, done, 5)),
+  essential(writeEndpoint('Floating.Gateway', { node: text(), report: GatewayReport }, done)),
 );
 /** Moves a node's services to other agents, as far as possible. */
-export const floatingDrain = writeEndpoint('Floating.Drain', { node: text() }, done, 4);
+export const floatingDrain = writeEndpoint('Floating.Drain', { node: text() }, done);
 /** Moves a stopping node's services, except the pinned ones. */
-export const floatingHandOver = writeEndpoint('Floating.HandOver', { node: text() }, done, 8);
-export const floatingFindings = readEndpoint('Floating.Findings', {}, listOf(LinkFinding), 4);
+export const floatingHandOver = writeEndpoint('Floating.HandOver', { node: text() }, done);
+export const floatingFindings = readEndpoint('Floating.Findings', {}, listOf(LinkFinding));
 
 /** Broadcasts a user event from the receiving server. */
 export const internalEventFire = writeEndpoint(
@@ -535,7 +506,6 @@ export const internalKeyringRelay = writeEndpoint(
   'Internal.KeyringRelay',
   struct('', { ...KeyringArgs.fields, pool: choice('', 'lan', 'wan') }),
   listOf(KeyringResult),
-  4,
 );
 
 const QueryApplyArgs = unionOf(
@@ -544,7 +514,7 @@ const QueryApplyArgs = unionOf(
     op: choice('`create` requires an empty ID unless `keepsId` is set.', 'create', 'update'),
     query: PreparedQueryDefinition,
     keepsId: optional(bool()),
-    cas: optional(int('The `ModifyIndex` that an update expects.', { level: 6 })),
+    cas: optional(int('The `ModifyIndex` that an update expects.')),
   }),
   struct('', { op: choice('', 'delete'), id: text() }),
 );

@@ -29,11 +29,6 @@ const MAX_OUTPUT_LENGTH = 4608;
 
 export const MAX_GATEWAY_NAME_LENGTH = 1024;
 
-/** The protocol level of crash detection and heartbeat paths. */
-export const CRASH_LEVEL = 5;
-/** The protocol level of the optional fields of `TaskResult`. */
-const TYPED_RESULT_LEVEL = 6;
-
 const status = choice<CheckStatus>('', 'passing', 'warning', 'critical');
 
 export const Observation = struct("One agent's result of a check.", { status, output: text() });
@@ -41,12 +36,8 @@ export type Observation = Static<typeof Observation>;
 
 export const TaskResult = struct("An agent's result of a task.", {
   ...Observation.fields,
-  isRefused: optional(
-    bool('The target of a TCP probe refused the connection.', { level: TYPED_RESULT_LEVEL }),
-  ),
-  gateway: optional(
-    text("For `release`: the gateway of the check's heartbeats, or empty.", { level: TYPED_RESULT_LEVEL }),
-  ),
+  isRefused: optional(bool('The target of a TCP probe refused the connection.')),
+  gateway: optional(text("For `release`: the gateway of the check's heartbeats, or empty.")),
 });
 export type TaskResult = Static<typeof TaskResult>;
 
@@ -57,21 +48,17 @@ export const HeartbeatSource = struct('Where a TTL update came from.', {
 });
 export type HeartbeatSource = Static<typeof HeartbeatSource>;
 
-export const HeartbeatPath = struct(
-  'The route of the heartbeats of an expired TTL check.',
-  {
-    gateway: text('The gateway that delivered the last one. Empty if none has arrived at this agent.'),
-    ttlMs: int('', { min: 0 }),
-    wasDisconnected: bool('Only a 0.5.0 leader reads it, and delays the expiry if it is true.'),
-  },
-  { level: CRASH_LEVEL },
-);
+export const HeartbeatPath = struct('The route of the heartbeats of an expired TTL check.', {
+  gateway: text('The gateway that delivered the last one. Empty if none has arrived at this agent.'),
+  ttlMs: int('', { min: 0 }),
+  wasDisconnected: optional(bool('Ignored, but a leader of 0.10.0 requires it.')),
+});
 export type HeartbeatPath = Static<typeof HeartbeatPath>;
 
 export const GatewayReport = struct('What a gateway says about itself when it lists the pool.', {
   name: text(),
   upMs: int('How long it has run and reached the agents without interruption.', { min: 0 }),
-  holdingMs: int('Only a 0.5.0 leader reads it, and delays expiries if it is below `upMs`.', { min: 0 }),
+  holdingMs: optional(int('Ignored, but a leader of 0.10.0 requires it.', { min: 0 })),
 });
 export type GatewayReport = Static<typeof GatewayReport>;
 
@@ -86,9 +73,7 @@ export const OpinionRequest = struct("The assigned agent's request for a second 
   attempt: int('The number of earlier requests about this failure, which selects the witness.', { min: 0 }),
   isUrgent: bool('The failure is not published yet.'),
   isPortClosed: optional(
-    bool("The port of the check's service refuses connections. Witnesses probe that instead.", {
-      level: CRASH_LEVEL,
-    }),
+    bool("The port of the check's service refuses connections. Witnesses probe that instead."),
   ),
   path: optional(HeartbeatPath),
 });
@@ -138,11 +123,10 @@ export const Task = unionOf(
     kind: choice('', 'release'),
     check: text(),
   }),
-  struct(
-    'Sync the deferred check outputs of a service that is about to move.',
-    { kind: choice('', 'sync'), service: text() },
-    { level: 6 },
-  ),
+  struct('Sync the deferred check outputs of a service that is about to move.', {
+    kind: choice('', 'sync'),
+    service: text(),
+  }),
   struct('Reply with a passing result.', { kind: choice('', 'ping') }),
 );
 export type Task = Static<typeof Task>;
@@ -162,7 +146,9 @@ export const ExchangeResponse = struct("The leader's messages, sent as soon as t
   epoch: text('Changes with the leader, and when the agent has missed a heartbeat.'),
   tasks: listOf(struct('', { id: int(), task: Task })),
   verdicts: listOf(Verdict),
-  level: optional(int("The cluster's protocol level. Absent below 0.5.0.")),
+  level: optional(
+    int("The cluster's protocol level. Without it, agents of 0.10.0 confirm no crash and hand nothing over."),
+  ),
 });
 export type ExchangeResponse = Static<typeof ExchangeResponse>;
 
@@ -171,7 +157,7 @@ export const RelayedHeartbeat = struct('A TTL update for a floating check that r
   result: Observation,
   id: text('Chosen by a gateway, and the same in all its attempts. May be empty.'),
   unreachable: text('The agent that a gateway could not reach, if any.'),
-  source: optional({ ...HeartbeatSource, notes: { ...HeartbeatSource.notes, level: CRASH_LEVEL } }),
+  source: optional(HeartbeatSource),
 });
 export type RelayedHeartbeat = Static<typeof RelayedHeartbeat>;
 

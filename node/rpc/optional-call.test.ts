@@ -1,18 +1,12 @@
 import { expect, test } from 'vitest';
-import { asRemoteError, refused } from '../../shared/errors.ts';
-import { upgradeRequired } from './call-level.ts';
-import { OptionalCall } from './optional-call.ts';
+import { OptionalCall, REFUSAL_MAX_AGE_MS } from './optional-call.ts';
 
-const attempt = (error) => new OptionalCall({ monotonicMs: () => 0 }).attempt(() => Promise.reject(error));
-const refusal = upgradeRequired('this request', 7, ['server3']);
-
-test.each([
-  ['this agent', refusal],
-  ['an upgraded server that forwards to an older leader', asRemoteError(refusal)],
-])('a refusal by %s selects the fallback', async (_, error) => {
-  expect(await attempt(error)).toBeUndefined();
-});
-
-test('an error that only quotes a refusal does not', async () => {
-  await expect(attempt(refused(`unknown service "${refusal.message}"`))).rejects.toThrow('unknown service');
+test('a refusal selects the fallback for a while, and another error does not', async () => {
+  let nowMs = 0;
+  const call = new OptionalCall({ monotonicMs: () => nowMs }, (error) => error === 'refused');
+  await expect(call.attempt(() => Promise.reject('failed'))).rejects.toBe('failed');
+  expect(await call.attempt(() => Promise.reject('refused'))).toBeUndefined();
+  expect(await call.attempt(async () => 'sent')).toBeUndefined();
+  nowMs = REFUSAL_MAX_AGE_MS;
+  expect(await call.attempt(async () => 'sent')).toBe('sent');
 });

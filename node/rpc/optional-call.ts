@@ -1,7 +1,6 @@
-/** A request that servers may not support, and whose callers have a fallback. */
+/** A request that servers may refuse, and whose callers have a fallback. */
 
 import type { Clock } from '../../shared/env.ts';
-import { isUpgradeRequired } from './call-level.ts';
 
 /** How long a refusal is remembered. */
 export const REFUSAL_MAX_AGE_MS = 60_000;
@@ -12,7 +11,7 @@ export class OptionalCall {
   #refusedUntilMs = Number.NEGATIVE_INFINITY;
 
   /** @param isRefusal selects the errors after which nothing was applied and the fallback may succeed */
-  constructor(clock: Pick<Clock, 'monotonicMs'>, isRefusal = isUpgradeRequired) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>, isRefusal: (error: unknown) => boolean) {
     this.#clock = clock;
     this.#isRefusal = isRefusal;
   }

@@ -474,9 +474,6 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: ({ source, report }, facts) => [source === 'agent' ? writingNode(report.name, facts) : AS_GATEWAY],
   },
   memberConditions: OPERATOR_READ,
-  consumersReport: {
-    needs: ({ source, report }, facts) => [source === 'agent' ? writingNode(report.name, facts) : AS_GATEWAY],
-  },
   // The leader filters while it merges its records; see `listConsumers`.
   consumersList: { needs: ({ service }) => (service === '' ? [] : [reading('service', service)]) },
   // Likewise; see `Consumers.retirements`.
@@ -513,9 +510,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   // The definitions hold tokens.
   floatingGet: NODE_WRITE,
   floatingAliased: NODE_WRITE,
-  gatewayWarningsReport: { needs: () => [AS_GATEWAY] },
   gatewayStatus: { needs: () => [AS_GATEWAY] },
-  gatewayWarningsList: OPERATOR_READ,
   operatorClocks: OPERATOR_READ,
   floatingHostBound: OPERATOR_READ,
   floatingList: OPERATOR_READ,

@@ -1,7 +1,7 @@
 /** Identifies servers and their RPC addresses from gossip member tags. */
 
 import { joinHostPort } from '../../shared/formats/go-errors.ts';
-import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
+import { BASE_LEVEL, MIN_PEER_LEVEL } from '../../shared/wire/protocol-level.ts';
 
 /**
  * The `ip:port` of the agent's HTTP API, by which gateways discover agents. Consul has no such tag, so member
@@ -36,19 +36,13 @@ export const SCRIPTS_TAG = 'pc_scripts';
 export const META_KEYS_TAG = 'pc_meta';
 
 /** The protocol level of any member, server or client. */
-export function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {
+function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {
   return isInteger(tags[LEVEL_TAG]) ? Number(tags[LEVEL_TAG]) : BASE_LEVEL;
 }
 
-/** The members that lack a protocol level. A failed one counts, because it may return. */
-export function namesBelowLevel(
-  members: readonly Pick<PoolMember, 'name' | 'status' | 'tags'>[],
-  level: number,
-): string[] {
-  return members
-    .filter((member) => member.status !== 'left' && memberLevel(member) < level)
-    .map(({ name }) => name)
-    .sort();
+/** An agent below `MIN_PEER_LEVEL` is still a member, but the servers refuse it. */
+export function takesNoFloating(member: Pick<PoolMember, 'tags'>): boolean {
+  return DRAIN_TAG in member.tags || memberLevel(member) < MIN_PEER_LEVEL;
 }
 
 export function isServerMember({ tags }: Pick<PoolMember, 'tags'>): boolean {

@@ -19,7 +19,7 @@ import {
 } from '../rpc/endpoints.ts';
 import { bootstrapIndex, tokenByAccessor, tokenBySecret } from '../state/acl.ts';
 import type { Tables } from '../state/tables.ts';
-import { ACL_COMMANDS, bootstrapped } from './commands/acl-commands.ts';
+import { bootstrapped } from './commands/acl-commands.ts';
 import { type Command, resultOf } from './commands/commands.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
 import { Logins, storedMethod } from './logins/logins.ts';
@@ -44,11 +44,14 @@ export function aclOperations(options: AclOperationsOptions): readonly ServerOpe
       ...operation(aclAuthMethodSet, true, ({ method }, _, commit) =>
         logins.setMethod(storedMethod(method, options), commit),
       ),
-      logs: ACL_COMMANDS,
+      takesKey: true,
     },
     // A login has no token, so only the digest of its credential identifies the caller.
-    { ...operation(aclLogin, true, (args, _, commit) => logins.login(args, commit)), logs: [] },
-    { ...operation(aclOidcCallback, true, (args, _, commit) => logins.callback(args, commit)), logs: [] },
+    { ...operation(aclLogin, true, (args, _, commit) => logins.login(args, commit)), takesKey: true },
+    {
+      ...operation(aclOidcCallback, true, (args, _, commit) => logins.callback(args, commit)),
+      takesKey: true,
+    },
     operation(aclOidcAuthUrl, true, (args) => logins.authUrl(args)),
   ];
 }

@@ -6,6 +6,7 @@
 import { ConsulError, refused } from '../../shared/errors.ts';
 import type { Connection, Service } from '../../shared/wire/connection.ts';
 import type { Hello } from '../../shared/wire/hello.ts';
+import { outdatedPeerText } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
 import { autoEncryptSign, internalKeyringOperation, statusLeader, statusReplica } from '../rpc/endpoints.ts';
 import { PeerRefused, type RpcListenerOptions } from '../rpc/listener.ts';
@@ -44,6 +45,11 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
     names.some((datacenter) => proof.hasName(serverNameIn(datacenter, config.domain)));
   return (peer: Hello, connection: Connection, proof: PeerCredentials, address: string) => {
     options.metrics?.()?.connections.add();
+    const outdated = outdatedPeerText(
+      `the ${peer.service === 'raft' ? 'server' : 'agent'} at ${address}`,
+      peer.level,
+    );
+    if (outdated !== undefined) throw new PeerRefused(outdated);
     const problem = security && authenticationProblem(proof, security, config.encryptVerifyIncoming);
     if (problem !== undefined) {
       if (peer.service !== 'rpc' || !mayRequestCertificate(proof, security, config))

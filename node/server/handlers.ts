@@ -1,7 +1,6 @@
 /** The endpoint handler interfaces, which separate state access from forwarding, blocking and rendering. */
 
 import type { Env } from '../../shared/env.ts';
-import type { GossipMember } from '../gossip/types.ts';
 import type { LazyList } from '../lib/lazy-list.ts';
 import type { Steps } from '../lib/steps.ts';
 import type { AclView } from '../rpc/access.ts';
@@ -21,10 +20,6 @@ export interface HandlerContext extends HostRestriction {
   /** Milliseconds, default 10 s. */
   readonly sessionTtlMinMs: number;
   readonly extendedMetaKeys?: boolean;
-  /** The LAN's members, in any status. */
-  readonly members?: () => readonly GossipMember[];
-  /** An agent's protocol level, or undefined if it is no member. */
-  readonly levelOf?: (node: string) => number | undefined;
 }
 
 export interface ReadHandler<Args, Result> {

@@ -1,7 +1,7 @@
 /** Follows the servers in the LAN gossip pool. */
 
 import type { Logger } from '../../shared/log.ts';
-import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
+import { outdatedPeerText } from '../../shared/wire/protocol-level.ts';
 import type { GossipEvent } from '../gossip/types.ts';
 import { describeServer, type MemberView, type ServerMember, serverMember } from '../rpc/server-members.ts';
 import type { ServerOptions } from './options.ts';
@@ -38,8 +38,9 @@ export function liveAddress(lan: MemberView, id: string, configured: string | un
 
 function logJoin(server: ServerMember, log: Logger): void {
   log.info('Adding LAN server', { server: describeServer(server) });
-  if (server.version === '' && server.protocolLevel === BASE_LEVEL)
-    log.error(
-      `Server ${server.name} runs 0.1.0 or Consul and cannot be a peer. To upgrade from 0.1.0, restart all agents together.`,
-    );
+  const refusal =
+    server.version === ''
+      ? `Server ${server.name} runs Consul or Proconsul 0.1.0, and cannot be a peer. For Consul, see docs/guides/moving-from-consul.md. Otherwise, restart all agents together with this release`
+      : outdatedPeerText(`server ${server.name}`, server.protocolLevel);
+  if (refusal !== undefined) log.error(refusal);
 }

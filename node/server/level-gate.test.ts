@@ -10,6 +10,7 @@ import {
   struct,
   text,
 } from '../../shared/model/schema.ts';
+import { MIN_PEER_LEVEL } from '../../shared/wire/protocol-level.ts';
 import { ENDPOINTS, levelOfValue } from '../rpc/call-level.ts';
 import { LEVEL_TAG } from '../rpc/server-members.ts';
 import { clusterLevel } from '../state/cluster-level.ts';
@@ -36,36 +37,61 @@ function cluster() {
     lan.set(fakeMember(`n${n}`, { ...serverTags(`id-n${n}`, n), [LEVEL_TAG]: level }));
     return parts.servers().find(({ name }) => name === `n${n}`);
   };
-  run(2, '3');
+  run(2, '10');
   return { lan, peers, run, gate: new LevelGate(parts), membership: new RaftMembership(parts) };
 }
 
-test('the level rises only when every Raft member supports it, unknown and failed ones included', async () => {
+test('the level rises above the floor only when every Raft member supports it, unknown and failed ones included', async () => {
   const { gate, lan, membership, run } = cluster();
   await membership.raiseLevel();
-  expect(() => gate.require(3, 'x')).toThrow('upgrade 127.0.0.1:3');
-  run(3, undefined);
+  expect(() => gate.require(10, 'x')).toThrow('upgrade 127.0.0.1:3');
+  run(3, '9');
   lan.setStatus('n3', 'failed');
   await membership.raiseLevel();
-  expect(() => gate.require(3, 'x')).toThrow('x needs Proconsul 0.3.0 or later on every server; upgrade n3');
-  run(3, '9');
+  expect(() => gate.require(10, 'x')).toThrow(
+    'x needs Proconsul 0.11.0 or later on every server; upgrade n3',
+  );
+  run(3, '99');
   await membership.raiseLevel();
-  expect(gate.level).toBe(3);
-  expect(() => gate.require(3, 'x')).not.toThrow();
+  expect(gate.level).toBe(10);
+  expect(() => gate.require(10, 'x')).not.toThrow();
+});
+
+test.each([
+  ['unknown to gossip', () => {}],
+  ['outdated', ({ run }) => run(3, '8')],
+])('the level reaches the floor although a Raft member is %s', async (_, arrange) => {
+  const parts = cluster();
+  arrange(parts);
+  await parts.membership.raiseLevel();
+  expect(parts.gate.level).toBe(9);
+});
+
+test('a state below the floor serves every read of the floor, and refuses outdated servers', () => {
+  const { gate } = cluster();
+  expect(gate.level).toBe(2);
+  expect(() => gate.require(9, 'x')).not.toThrow();
+  expect(gate.refusalOf('id-n2', 9)).toBeUndefined();
+  expect(gate.refusalOf('id-n2', 8)).toMatch(
+    /^Refusing server n2: .* Upgrade every member to 0\.10\.0 first/,
+  );
 });
 
 test('an old server that joins while the level rises is not added', async () => {
   const { gate, membership, peers, run } = cluster();
-  run(3, '3');
-  await Promise.all([membership.raiseLevel(), membership.add(run(4, undefined))]);
-  expect([gate.level, peers.length]).toEqual([3, 3]);
+  run(3, '10');
+  await Promise.all([membership.raiseLevel(), membership.add(run(4, '9'))]);
+  expect([gate.level, peers.length]).toEqual([10, 3]);
 });
 
-test('an old server that joins first holds the level back', async () => {
+test.each([
+  ['of the last release holds the level back', '9', [9, 4]],
+  ['below the floor is not added', '8', [10, 3]],
+])('a server that joins first and is %s', async (_, level, expected) => {
   const { gate, membership, peers, run } = cluster();
-  run(3, '3');
-  await Promise.all([membership.add(run(4, undefined)), membership.raiseLevel()]);
-  expect([gate.level, peers.length]).toEqual([2, 4]);
+  run(3, '10');
+  await Promise.all([membership.add(run(4, level)), membership.raiseLevel()]);
+  expect([gate.level, peers.length]).toEqual(expected);
 });
 
 test('a snapshot carries the level', async () => {
@@ -81,14 +107,14 @@ test('a server stops at a level that it does not support', () => {
 });
 
 test('a new field raises the level of a request only when it is present', () => {
-  const schema = struct('', { items: listOf(struct('', { added: optional(text('', { level: 3 })) }), '') });
-  expect(levelOfValue(schema, { items: [{}] })).toBe(2);
-  expect(levelOfValue(schema, { items: [{}, { added: 'x' }] })).toBe(3);
+  const schema = struct('', { items: listOf(struct('', { added: optional(text('', { level: 10 })) }), '') });
+  expect(levelOfValue(schema, { items: [{}] })).toBe(9);
+  expect(levelOfValue(schema, { items: [{}, { added: 'x' }] })).toBe(10);
 });
 
 function fieldsOf(schema, level) {
   if (isList(schema) || isMap(schema)) return `[${fieldsOf(schema.of, level)}]`;
-  const isOld = ({ notes }) => (notes.level ?? 2) <= level;
+  const isOld = ({ notes }) => (notes.level ?? MIN_PEER_LEVEL) <= level;
   if (isUnion(schema))
     return schema.of
       .filter(isOld)
@@ -111,19 +137,10 @@ function listing(level) {
   ].sort();
 }
 
-// A listing records a release and never changes: give the addition a higher level instead. It holds the lines that
-// differ from the level below.
-test.each([
-  [2, '0.2.0'],
-  [3, '0.3.0'],
-  [4, '0.4.0'],
-  [5, '0.5.0'],
-  [6, '0.6.0'],
-  [7, '0.7.0'],
-  [8, '0.8.0'],
-  [9, '0.10.0'],
-])('level %i has exactly the commands, tables, RPCs and arguments of %s', (level) => {
-  const earlier = new Set(listing(level - 1));
+// A listing records a release: give an addition a higher level instead. Commands and tables are never removed, because
+// stored data names them. Above the floor, a listing holds the lines that differ from the level below.
+test.each([[9, '0.10.0']])('level %i has exactly the commands, tables, RPCs and arguments of %s', (level) => {
+  const earlier = new Set(level > MIN_PEER_LEVEL ? listing(level - 1) : []);
   const recorded = readFileSync(new URL(`./testing/level-${level}.txt`, import.meta.url), 'utf8');
   expect(listing(level).filter((line) => !earlier.has(line))).toEqual(recorded.trimEnd().split('\n'));
 });

@@ -1,6 +1,7 @@
 /** Withholds everything above the cluster's protocol level, and refuses Raft peers below it. */
 
-import { BASE_LEVEL, SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
+import type { ConsulError } from '../../shared/errors.ts';
+import { MIN_PEER_LEVEL, outdatedPeerText, SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { RaftNode } from '../raft/types.ts';
 import { levelOfCall, upgradeRequired } from '../rpc/call-level.ts';
 import { memberOfPeer, type ServerMember } from '../rpc/server-members.ts';
@@ -10,7 +11,7 @@ import { dropUnboundResults } from '../state/writes/write-sessions.ts';
 import { logCommand } from './commands/commands.ts';
 
 /** The only command that is logged above the cluster's level: `LevelGate.commonLevel` gates it. */
-export const levelRaised = logCommand('protocol-level', 3, ({ tables }, { level }: { level: number }) => {
+export const levelRaised = logCommand('protocol-level', ({ tables }, { level }: { level: number }) => {
   raiseClusterLevel(tables, level);
   if (level >= 4) dropUnboundResults(tables);
 });
@@ -34,16 +35,23 @@ export class LevelGate {
     return clusterLevel(this.#options.tables());
   }
 
-  /** The highest level that all Raft members support, including non-voters and members that are down. */
+  /**
+   * The highest level that all Raft members support, including non-voters and members that are down. Those below
+   * `MIN_PEER_LEVEL` hold nothing back, because they are refused and receive no entry.
+   */
   commonLevel(): number {
-    return Math.min(SUPPORTED_LEVEL, ...this.#members().map(({ level }) => level));
+    return Math.max(MIN_PEER_LEVEL, Math.min(SUPPORTED_LEVEL, ...this.#members().map(({ level }) => level)));
   }
 
   /** @throws ConsulError naming the servers to upgrade, when the cluster is below `level` */
   require(level: number, feature: string): void {
-    if (level <= BASE_LEVEL || level <= this.level) return;
+    // An old data directory is below the floor until it has a leader, and must serve stale reads meanwhile.
+    if (level > Math.max(MIN_PEER_LEVEL, this.level)) throw this.errorFor(level, feature);
+  }
+
+  errorFor(level: number, feature: string): ConsulError {
     const outdated = this.#members().flatMap((member) => (member.level < level ? [member.name] : []));
-    throw upgradeRequired(feature, level, outdated);
+    return upgradeRequired(feature, level, outdated);
   }
 
   /** `require` for an RPC and its arguments, which a fully upgraded cluster need not inspect. */
@@ -53,18 +61,21 @@ export class LevelGate {
 
   /** @returns why a server of this level cannot take part in Raft; undefined when it can */
   refusalOf(id: string, level: number): string | undefined {
-    if (level >= this.level) return undefined;
+    if (level >= Math.max(MIN_PEER_LEVEL, this.level)) return undefined;
     const name = this.#options.servers().find((server) => server.id === id)?.name ?? id;
-    return `Refusing server ${name}: it supports protocol level ${level} and the cluster uses level ${this.level}. Upgrade it to the release of the other servers.`;
+    return (
+      outdatedPeerText(`server ${name}`, level) ??
+      `Refusing server ${name}: it supports protocol level ${level} and the cluster uses level ${this.level}. Upgrade it to the release of the other servers.`
+    );
   }
 
-  /** A member that gossip does not know counts as the oldest release. */
+  /** A member that gossip does not know counts as the oldest release that may be a peer. */
   #members(): readonly { readonly name: string; readonly level: number }[] {
     const { nodeId, raft, servers } = this.#options;
     const known = servers();
     return raft.status().peers.map(({ address, id }) => {
       const server = memberOfPeer(known, { address, id });
-      const level = id === nodeId ? SUPPORTED_LEVEL : (server?.protocolLevel ?? BASE_LEVEL);
+      const level = id === nodeId ? SUPPORTED_LEVEL : (server?.protocolLevel ?? MIN_PEER_LEVEL);
       return { name: server?.name ?? address, level };
     });
   }

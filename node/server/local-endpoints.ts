@@ -1,12 +1,6 @@
 /** Operations on this server, its pools or its leadership rather than on the replicated state. */
 
 import { messageOf, refused } from '../../shared/errors.ts';
-import {
-  fromConsumerReport,
-  fromStatus,
-  fromWarning,
-  toWarnings,
-} from '../../shared/members/released-reports.ts';
 import type { Coordinate, DatacenterCoordinates } from '../../shared/model/coordinate.ts';
 import type { Caller } from '../acl/caller.ts';
 import type { GossipPool } from '../gossip/types.ts';
@@ -16,7 +10,6 @@ import {
   aclReplicationStatus,
   catalogListDatacenters,
   consumersList,
-  consumersReport,
   coordinateListDatacenters,
   floatingDrain,
   floatingExchange,
@@ -26,8 +19,6 @@ import {
   floatingHeartbeat,
   floatingRecheck,
   gatewayStatus,
-  gatewayWarningsList,
-  gatewayWarningsReport,
   internalEventFire,
   internalKeyringOperation,
   internalKeyringRelay,
@@ -48,13 +39,12 @@ import {
 import type { ReplicaReport } from '../rpc/replica-report.ts';
 import { memberOfPeer, serverMember } from '../rpc/server-members.ts';
 import type { Tables } from '../state/tables.ts';
-import type { AnyLogCommand, Command } from './commands/commands.ts';
+import type { Command } from './commands/commands.ts';
 import type { Datacenters } from './datacenters.ts';
 import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
 import { notLeader } from './leadership.ts';
-import type { LevelGate } from './level-gate.ts';
 
 /** A read computed on demand. It never blocks and is not cached. */
 export interface LiveRead {
@@ -76,11 +66,8 @@ export interface ServerOperation {
   readonly needsLeader: boolean;
   /** It waits like a blocking query, and a follower repeats it at a new leader like one. */
   readonly isLongPoll?: boolean;
-  /**
-   * Set if the operation honours idempotency keys, by logging one command through `commit`. Below protocol level 4, a
-   * result is replayed only for these commands.
-   */
-  readonly logs?: readonly AnyLogCommand[];
+  /** The operation honours idempotency keys, by logging one command through `commit`. */
+  readonly takesKey?: true;
   /**
    * @param by the accessor ID of the caller's token, if any
    * @param commit proposes a command with the request's caller and key, on the leader
@@ -95,7 +82,6 @@ export interface LocalEndpointsOptions {
   readonly lan: GossipPool;
   readonly wan: GossipPool | undefined;
   readonly datacenters: Datacenters;
-  readonly levels: LevelGate;
   readonly tables: () => Tables;
   readonly ownReport: () => ReplicaReport;
   /** undefined while this server does not lead. */
@@ -116,7 +102,7 @@ function live<Args, Result>(
 }
 
 export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] {
-  const { datacenters, duties, levels, raft, wan } = options;
+  const { datacenters, duties, raft, wan } = options;
   return [
     live(statusLeader, ANY_SERVER, () => raft.status().leader?.address ?? ''),
     live(statusPeers, ANY_SERVER, () => raft.status().peers.map(({ address }) => address)),
@@ -127,21 +113,15 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
     live(memberConditions, LEADER_ONLY, () => leading(duties).reports.conditions()),
-    live(gatewayWarningsList, LEADER_ONLY, () => toWarnings(leading(duties).reports.conditions())),
     live(operatorClocks, LEADER_ONLY, (_, caller) => leading(duties).reports.clocks(caller)),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
-    live(operatorLoad, LEADER_ONLY, (_, caller) => {
-      levels.requireCall(operatorLoad.name, {});
-      return leading(duties).reports.load(caller);
-    }),
-    live(internalRetirements, LEADER_ONLY, (_, caller) => {
-      levels.requireCall(internalRetirements.name, {});
-      return leading(duties).reports.consumers.retirements(caller);
-    }),
-    live(consumersList, LEADER_ONLY, (args, caller) => {
-      levels.requireCall(consumersList.name, args);
-      return leading(duties).reports.consumers.list(args.service, caller, args.missing);
-    }),
+    live(operatorLoad, LEADER_ONLY, (_, caller) => leading(duties).reports.load(caller)),
+    live(internalRetirements, LEADER_ONLY, (_, caller) =>
+      leading(duties).reports.consumers.retirements(caller),
+    ),
+    live(consumersList, LEADER_ONLY, (args, caller) =>
+      leading(duties).reports.consumers.list(args.service, caller, args.missing),
+    ),
   ];
 }
 
@@ -175,11 +155,13 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       return true as const;
     }),
     operation(memberReport, true, ({ source, report }) => reports().receive(source, report)),
-    operation(consumersReport, true, ({ source, report }) =>
-      reports().receive(source, fromConsumerReport(report)),
+    operation(gatewayStatus, true, ({ IsStopped, Name, TimeMs }) =>
+      reports().receive('gateway', {
+        name: Name,
+        presence: IsStopped ? 'stopped' : 'running',
+        ...(TimeMs !== undefined && { wallMs: TimeMs }),
+      }),
     ),
-    operation(gatewayStatus, true, (status) => reports().receive('gateway', fromStatus(status))),
-    operation(gatewayWarningsReport, true, (warning) => reports().receive('gateway', fromWarning(warning))),
     operation(sessionRenew, true, async ({ id }) => leading(duties).renewSession(id)),
     operation(operatorRaftRemovePeer, true, ({ id, address }) => removePeer(raft, id, address)),
     operation(operatorTransferLeader, true, ({ id }) => transferLeader(raft, id)),

@@ -5,7 +5,6 @@ import { catalogRegister, floatingAssign, floatingRegister, txnApply } from '../
 import { storeIdentity } from '../state/cluster/cluster-identity.ts';
 import { beginRestore, finishRestore, restorePiece } from './commands/restore-commands.ts';
 import { levelRaised } from './level-gate.ts';
-import { fakeMember } from './testing/fake-gossip.ts';
 import { Harness } from './testing/harness.ts';
 import { floatingPart, registration, service } from './testing/samples.ts';
 
@@ -57,36 +56,6 @@ test('a floating registration that a 0.9.0 leader logged stays refused', () => {
   harness.raiseLevel().apply({ type: 'floating-register', registration: floating('web') });
   expect(stored(harness)).toEqual([['web', Meta]]);
 });
-
-test('below level 9, the setting logs nothing', () => {
-  const harness = cluster(8, { extendedMetaKeys: true });
-  expect([
-    harness.refusal(catalogRegister, registration('n1', { Service: dotted('a') })),
-    harness.refusal(floatingRegister, floating('a')),
-    harness.refusal(floatingRegister, floating('a', ORPHAN)),
-  ]).toEqual(Array(3).fill(expect.stringContaining('Upgrade required')));
-  expect(harness.log).toHaveLength(1);
-});
-
-test.each([
-  [true, {}, 'alive', []],
-  [false, {}, 'failed', []],
-  [false, { pc_drain: '1' }, 'alive', []],
-  [false, { pc_http: undefined }, 'alive', []],
-  [false, {}, 'alive', ['n1']],
-])(
-  'an earlier agent holds back a floating service: %s, with %j, %s and floating_hosts %j',
-  (holdsBack, tags, status, floatingHosts) => {
-    const member = {
-      ...fakeMember('old', { dc: 'dc1', pc_level: '8', pc_http: '127.0.0.1:1', ...tags }),
-      status,
-    };
-    const harness = cluster(9, { extendedMetaKeys: true, floatingHosts, members: () => [member] });
-    expect(harness.refusal(floatingRegister, floating('web'))).toEqual(
-      holdsBack ? expect.stringContaining('upgrade old') : undefined,
-    );
-  },
-);
 
 test("without the setting, a lost cluster's service is reclaimed, moves, and survives the restore of a level 8 snapshot", async () => {
   const [lost, successor] = [cluster(8), cluster(9, {}, 'b')];

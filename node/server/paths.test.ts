@@ -162,6 +162,8 @@ describe('writes', () => {
       bytes: 0,
       index: 1,
       usedMs: 0,
+      owner: '',
+      guests: { floor: 1, count: 0, bytes: 0 },
     });
     raft.failures.push(lost(), lost());
     const write = writes.apply({ ...WRITE_CALL, requestId: `${SESSION}.2.2` });

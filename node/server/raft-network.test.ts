@@ -70,8 +70,8 @@ test('accepts only connections addressed to this server, and only once Raft is o
     helloLimitMs: 1000,
     closed: () => undefined,
   });
-  const admit = (to: string) =>
-    network.admit({ service: 'raft', from: 'b', to, address: '10.0.0.2:8300' }, connection);
+  const admit = (to: string, level = 9) =>
+    network.admit({ service: 'raft', level, from: 'b', to, address: '10.0.0.2:8300' }, connection);
   expect(() => admit('a')).toThrow('raft is not open yet');
   const received: string[] = [];
   network.join({ from: 'a' as NodeId, address: '10.0.0.1:8300' }, ({ address, id }) => {
@@ -79,6 +79,7 @@ test('accepts only connections addressed to this server, and only once Raft is o
     return { message: () => undefined, closed: () => undefined };
   });
   expect(() => admit('c')).toThrow('message for server c reached a');
+  expect(() => admit('a', 8)).toThrow('Upgrade every member to 0.10.0 first');
   admit('a');
   expect(received).toEqual(['b at 10.0.0.2:8300']);
   connection.close();

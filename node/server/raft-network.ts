@@ -9,7 +9,7 @@ import { joinHostPort, splitHostPort } from '../../shared/formats/go-errors.ts';
 import { ipText, parseIp } from '../../shared/formats/ip.ts';
 import { Connection, type Service } from '../../shared/wire/connection.ts';
 import type { Hello } from '../../shared/wire/hello.ts';
-import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
+import { BASE_LEVEL, outdatedPeerText } from '../../shared/wire/protocol-level.ts';
 import { duplicateIdText } from '../raft/driver/errors.ts';
 import type { NodeId, PeerNetwork } from '../raft/types.ts';
 import type { ServerCluster } from '../rpc/identity/server-cluster.ts';
@@ -49,7 +49,8 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
   /** Gossip addresses that did not respond and may be stale. */
   const unreachable = new Map<NodeId, string>();
   const verifyLevel = (id: string, level: number): void => {
-    const refusal = options.refusalOf?.(id, level);
+    // The floor also holds while the server starts, and cannot tell the cluster's level.
+    const refusal = options.refusalOf?.(id, level) ?? outdatedPeerText(`server ${id}`, level);
     if (refusal !== undefined) throw new PeerRefused(refusal);
   };
   return {

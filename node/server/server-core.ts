@@ -14,7 +14,6 @@ import type { Backend } from '../rpc/backend.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { autoEncryptSign } from '../rpc/endpoints.ts';
 import { requestOf } from '../rpc/messages.ts';
-import { memberLevel } from '../rpc/server-members.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
 import { autopilotConfig } from '../state/cluster/autopilot.ts';
 import { clusterIdentity } from '../state/cluster/cluster-identity.ts';
@@ -134,7 +133,6 @@ export class ServerCore {
       lan,
       wan,
       datacenters,
-      levels,
       ownReport,
       tables: () => store.tables,
       duties: () => this.#duties,
@@ -184,11 +182,6 @@ export class ServerCore {
         clockGuard,
         floatingHosts: options.floatingHosts,
         extendedMetaKeys: options.extendedMetaKeys,
-        members: () => lan.members(),
-        levelOf(node) {
-          const member = lan.members().find(({ name }) => name.toLowerCase() === node.toLowerCase());
-          return member && memberLevel(member);
-        },
       },
       handlers: byName(WRITE_HANDLERS, ({ endpoint }) => endpoint.name),
       operations: byName(

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { levelOfCall } from '../rpc/call-level.ts';
 import { catalogDeregister, catalogRegister, sessionCreate, sessionDestroy } from '../rpc/endpoints.ts';
 import { Harness, streamOf } from './testing/harness.ts';
 import { check, deregistration, registration, service, sessionArgs } from './testing/samples.ts';
@@ -46,8 +45,4 @@ it.each([
   expect(harness.store.tables.sessions.values()).toEqual([]);
   expect(statuses(harness).filter((status) => status === 'critical')).toHaveLength(critical);
   expect(harness.store.tables.checksNotPassing.values()).toHaveLength(critical);
-});
-
-it('a session check needs protocol level 4', () => {
-  expect(levelOfCall(catalogRegister.name, registration('n', { Check: following('a') }))).toBe(4);
 });

@@ -8,7 +8,6 @@ import { readSnapshot, snapshotChunks } from './snapshots/snapshot.ts';
 import { indexOffset, restoredIndex } from './table-indexes.ts';
 import { snapshotOf, Tables } from './tables.ts';
 import { WatchRegistry } from './watch-registry.ts';
-import { WriteAuthors } from './writes/write-authors.ts';
 
 /** A point-in-time view of the state. Call `release` when done. */
 export interface StoreSnapshot {
@@ -22,7 +21,6 @@ export interface StoreSnapshot {
  * `indexOffset` and `restoredIndex`.
  */
 export class Store {
-  readonly writeAuthors = new WriteAuthors();
   #tables: Tables;
   #version = 0;
   #indexOffset: number;

@@ -1,10 +1,9 @@
 /** Predicts from the list of agents whether the cluster refuses new extended Meta keys, so that a plan fails before its first write. */
 
-import { extendedKeys, META_KEYS_HINT, META_KEYS_LEVEL, outdatedAgentsText } from '../catalog/meta-keys.ts';
+import { extendedKeys, META_KEYS_HINT } from '../catalog/meta-keys.ts';
 import { POOL_PATH } from '../model/api/support.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
-import { levelOfRelease } from '../wire/protocol-level.ts';
 import type { Send } from './registry.ts';
 
 /** `agent` is the node of an agent-local service. */
@@ -17,9 +16,7 @@ export interface KeyPolicy {
 
 interface PoolAgent {
   readonly node: string;
-  readonly role: string;
   readonly status: string;
-  readonly version?: string;
   readonly isLeader: boolean;
   readonly allowsMetaKeys?: boolean;
 }
@@ -29,17 +26,13 @@ export async function readKeyPolicy(send: Send): Promise<KeyPolicy> {
   const pool = await send({ method: 'GET', path: POOL_PATH, query: {} })
     .then((text): PoolAgent[] => JSON.parse(text).filter(({ status }: PoolAgent) => status !== 'left'))
     .catch(() => []);
-  const outdated = pool.filter(({ version = '' }) => levelOfRelease(version) < META_KEYS_LEVEL);
   const judgeOf = (agent: string | undefined) =>
     pool.find(({ isLeader, node }) => (agent === undefined ? isLeader : node === agent));
   const refusal = (agent: string | undefined) => {
     const judge = judgeOf(agent);
-    if (judge !== undefined && !judge.allowsMetaKeys && !outdated.includes(judge))
-      return `Key contains invalid characters. ${META_KEYS_HINT}`;
-    const receivers = outdated.filter(({ node, role }) => role === 'server' || node === agent);
-    return receivers.length === 0
+    return judge === undefined || judge.allowsMetaKeys
       ? undefined
-      : `Key contains invalid characters: ${outdatedAgentsText(receivers.map(({ node }) => node).sort())}`;
+      : `Key contains invalid characters. ${META_KEYS_HINT}`;
   };
   return { refusal, isKnown: (agent) => judgeOf(agent) !== undefined };
 }

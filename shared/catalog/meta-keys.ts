@@ -14,15 +14,8 @@ export const ANY_KEY: AdmitsKey = () => true;
 export const NO_KEY: AdmitsKey = () => false;
 
 export const META_KEYS_LEVEL = 9;
-/** The subject of an error about earlier releases. */
-export const META_KEYS_FEATURE = 'a Meta key with ".", "/" or ":"';
 export const META_KEYS_HINT =
   'To allow ".", "/" and ":" in Meta keys of services, set extended_meta_keys on the servers, and on the agent of an agent-local service.';
-
-export function outdatedAgentsText(names: readonly string[]): string {
-  const more = names.length > 10 ? ` and ${names.length - 10} more` : '';
-  return `${META_KEYS_FEATURE} needs Proconsul 0.10.0 or later on every agent that could get the service; upgrade ${names.slice(0, 10).join(', ')}${more}`;
-}
 
 export function isExtendedKey(key: string): boolean {
   return /[./:]/.test(key) && /^[\w./:-]+$/.test(key);

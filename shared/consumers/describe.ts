@@ -80,9 +80,11 @@ export async function removalWarnings(
   } catch (error) {
     return [`${lastOf(services)}, whose consumers could not be determined: ${failureText(error)}.`];
   }
-  // Servers of 0.6.0 list monitors only for a single service.
-  const monitors = list.Monitored ?? list.Consumers.filter(({ IsMonitor }) => IsMonitor);
-  const known = [...list.Dependencies, ...monitors.map((each) => ({ ...each, IsMonitor: true }))];
+  const monitors = list.Monitored ?? [];
+  const known: (ConsumerList['Dependencies'][number] & Pick<Consumer, 'IsMonitor'>)[] = [
+    ...list.Dependencies,
+    ...monitors.map((each) => ({ ...each, IsMonitor: true })),
+  ];
   const byService = Map.groupBy(known, ({ Service }) => Service.toLowerCase());
   const unseen = services.filter((name) => !byService.has(name.toLowerCase()));
   // Services that only the same monitors watch share a warning, so that they do not bury the others.
@@ -90,7 +92,7 @@ export async function removalWarnings(
     services.filter((name) => byService.has(name.toLowerCase())),
     (name) => {
       const found = byService.get(name.toLowerCase()) ?? [];
-      return found.every((each) => 'IsMonitor' in each) ? `\n${callersText(found)}` : name;
+      return found.every(({ IsMonitor }) => IsMonitor) ? `\n${callersText(found)}` : name;
     },
   );
   const used = [...groups.values()].map((names) => {

@@ -7,7 +7,7 @@ export const TOO_MANY_CONNECTIONS =
   'Your IP is issuing too many concurrent connections, please rate limit your calls\n';
 
 /**
- * In Proconsul's response, where it identifies the limit even for HEAD. In a gateway's request, it asks for that
- * response: gateways up to 0.8.0 try another agent only after a reset.
+ * In Proconsul's response, where it identifies the limit even for HEAD. Gateways send it too, because an agent of
+ * 0.10.0 otherwise resets their connection.
  */
 export const CONNECTION_LIMIT_HEADER = 'x-proconsul-connection-limit';

@@ -50,7 +50,7 @@ export type NodeIdentity = Static<typeof NodeIdentity>;
 export const TemplateVariables = struct(
   'The variables of a policy template.',
   { name: optional(text('The name of the service, node or API gateway.')) },
-  { name: 'TemplateVariables', level: 3 },
+  { name: 'TemplateVariables' },
 );
 export type TemplateVariables = Static<typeof TemplateVariables>;
 
@@ -77,7 +77,7 @@ export const PolicyTemplate = struct(
 );
 export type PolicyTemplate = Static<typeof PolicyTemplate>;
 
-const TemplatedPolicies = optional(listOf(TemplatedPolicy, 'The policy templates that apply.', { level: 3 }));
+const TemplatedPolicies = optional(listOf(TemplatedPolicy, 'The policy templates that apply.'));
 
 const identities = {
   ServiceIdentities: optional(listOf(ServiceIdentity)),
@@ -92,7 +92,7 @@ const tokenFields = {
   ...grants,
   Local: bool('Whether the token is valid only in its own datacenter.'),
   AuthMethod: optional(text('The auth method that created the token.')),
-  User: optional(text('The person who signed in, for a token of an `oidc` auth method.', { level: 4 })),
+  User: optional(text('The person who signed in, for a token of an `oidc` auth method.')),
   ExpirationTime: optional(text('RFC 3339, UTC.', { format: 'date-time' })),
   CreateTime: text('RFC 3339, UTC.', { format: 'date-time' }),
   Hash: hash,

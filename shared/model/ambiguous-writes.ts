@@ -20,3 +20,6 @@ export function takenCheckId(id: string): Explanation {
     remedy: 'Give each check its own ID, or deregister the other check first.',
   };
 }
+
+/** The conditions under which a gateway reports such a write. */
+export type AmbiguityKind = 'shared-id' | 'taken-check-id' | 'unnamed-node';

@@ -289,9 +289,7 @@ export const HealthCheckDefinition = struct(
     Method: optional(text('The HTTP method. Default: GET.')),
     Body: optional(text('The body of the HTTP request.')),
     DisableRedirects: optional(bool('Does not follow HTTP redirects.')),
-    PassingStatusCodes: optional(
-      listOf(int(), 'The HTTP status codes that pass, instead of 2xx.', { level: 7 }),
-    ),
+    PassingStatusCodes: optional(listOf(int(), 'The HTTP status codes that pass, instead of 2xx.')),
     TCP: optional(text('The `host:port` to connect to.')),
     TCPUseTLS: optional(bool('Completes a TLS handshake after connecting.')),
     UDP: optional(text('The `host:port` to send a datagram to.')),
@@ -306,9 +304,7 @@ export const HealthCheckDefinition = struct(
     AliasNode: optional(text('The node whose health the check mirrors, or on which `AliasService` runs.')),
     AliasService: optional(text('The ID of the instance whose health the check mirrors.')),
     TTL: optional(duration('Nanoseconds.')),
-    SessionName: optional(
-      text('For the type `session`: the name of the session that the check follows.', { level: 4 }),
-    ),
+    SessionName: optional(text('For the type `session`: the name of the session that the check follows.')),
   },
   { name: 'HealthCheckDefinition', isApart: true, drops: 'all' },
 );
@@ -450,7 +446,7 @@ export const RegisterRequest = struct('', {
   UnlessFloating: optional(
     bool('Set by the leader. Rejects the request if floating services are placed on the node.'),
   ),
-  IsMetaAccepted: optional(bool("The service's agent has accepted its extended Meta keys.", { level: 9 })),
+  IsMetaAccepted: optional(bool("The service's agent has accepted its extended Meta keys.")),
 });
 export type RegisterRequest = Static<typeof RegisterRequest>;
 
@@ -473,9 +469,7 @@ export const DeregisterRequest = struct('', {
   KeepFloating: optional(
     bool('Set by anti-entropy and by the leader. Preserves the floating services placed on the node.'),
   ),
-  IsRequested: optional(
-    bool('With `KeepFloating`: the removal does not result from a failure.', { level: 7 }),
-  ),
+  IsRequested: optional(bool('With `KeepFloating`: the removal does not result from a failure.')),
 });
 export type DeregisterRequest = Static<typeof DeregisterRequest>;
 

@@ -2,7 +2,6 @@
 
 import { bool, choice, float, int, listOf, optional, type Static, struct, text } from './schema.ts';
 
-export const CONSUMER_REPORT_PATH = '/v1/internal/proconsul/consumers';
 /** Per list in a report. */
 export const MAX_REPORTED = 1000;
 export const MAX_FIELD_LENGTH = 256;
@@ -53,16 +52,12 @@ export const ConsumerReport = struct('The lookups that an agent or gateway has c
   gateways: listOf(short(''), 'The names, or else the addresses, of those that have used the agent.'),
   lookups: listOf(ReportedLookup, `At most ${MAX_REPORTED}.`),
   callers: optional(
-    struct(
-      'The busiest callers, for all operations.',
-      {
-        periodMs: count('The time that their counts cover.'),
-        busiest: listOf(ReportedCaller, `At most ${MAX_REPORTED}.`),
-      },
-      { level: 6 },
-    ),
+    struct('The busiest callers, for all operations.', {
+      periodMs: count('The time that their counts cover.'),
+      busiest: listOf(ReportedCaller, `At most ${MAX_REPORTED}.`),
+    }),
   ),
-  wallMs: optional(int("The sender's clock, in Unix milliseconds.", { level: 6 })),
+  wallMs: optional(int("The sender's clock, in Unix milliseconds.")),
 });
 export type ConsumerReport = Static<typeof ConsumerReport>;
 

@@ -111,18 +111,14 @@ export const AliasedInstance = struct(
 );
 export type AliasedInstance = Static<typeof AliasedInstance>;
 
-export const TtlWait = struct(
-  'Why a TTL check does not show the status that its heartbeats would give it.',
-  {
-    awaitedGateway: optional(
-      text('The TTL has expired while this gateway is down. Empty if the gateway is unknown.'),
-    ),
-    suspendedStatus: optional(
-      choice('The instance has crashed, and an open port restores this status.', 'passing', 'warning'),
-    ),
-  },
-  { level: 7 },
-);
+export const TtlWait = struct('Why a TTL check does not show the status that its heartbeats would give it.', {
+  awaitedGateway: optional(
+    text('The TTL has expired while this gateway is down. Empty if the gateway is unknown.'),
+  ),
+  suspendedStatus: optional(
+    choice('The instance has crashed, and an open port restores this status.', 'passing', 'warning'),
+  ),
+});
 export type TtlWait = Static<typeof TtlWait>;
 
 const StoredWait = struct('', {
@@ -153,41 +149,22 @@ export const PlacedService = struct(
 );
 export type PlacedService = Static<typeof PlacedService>;
 
-const needsUniqueChecks = optional(
-  bool('Refused if another floating service has one of the new check IDs.', { level: 6 }),
-);
+const needsUniqueChecks = optional(bool('Refused if another floating service has one of the new check IDs.'));
 
-/** An agent below this level would ignore `PassingStatusCodes` in a placement. */
-export const STATUS_CODES_LEVEL = 7;
-
-const hasStatusCodes = optional(
-  bool('Keeps `PassingStatusCodes` from servers that would assign the check to any agent.', {
-    level: STATUS_CODES_LEVEL,
-  }),
-);
-
-export function namesStatusCodes(parts: readonly Pick<FloatingPart, 'checks'>[]): boolean {
-  return parts.some(({ checks }) => checks.some(({ definition }) => definition?.PassingStatusCodes));
-}
-
-export function upgradeAgentText(feature: string, release = '0.7.0'): string {
-  return `${feature} needs Proconsul ${release} or later on the service's agent. Nothing was changed.`;
-}
+const hasStatusCodes = optional(bool('Ignored. Agents of 0.10.0 send it.'));
 
 export const FloatingRegistration = struct('', {
   node: { ...RegisterRequest, doc: "The assigned node's registration, without services and checks." },
   parts: listOf(FloatingPart),
   replaceChecks: bool('Removes existing checks that the registration omits.'),
   cas: optional(
-    struct(
-      'Makes the registration conditional and keeps maintenance mode.',
-      { generation: int('The expected generation, or 0 if the service must not exist.') },
-      { level: 3 },
-    ),
+    struct('Makes the registration conditional and keeps maintenance mode.', {
+      generation: int('The expected generation, or 0 if the service must not exist.'),
+    }),
   ),
-  stays: optional(bool('Leaves an existing service on its node, unless that node has failed.', { level: 4 })),
+  stays: optional(bool('Leaves an existing service on its node, unless that node has failed.')),
   isClaim: optional(
-    bool('Refused if another node has the ID. For a new service, the result omits the parts.', { level: 5 }),
+    bool('Refused if another node has the ID. For a new service, the result omits the parts.'),
   ),
   needsUniqueChecks,
   hasStatusCodes,
@@ -201,10 +178,8 @@ export const FloatingCheckChange = struct(
     node: text(),
     set: listOf(FloatingCheck),
     remove: listOf(text('IDs of checks to be removed.')),
-    maintenanceMs: optional(int('The maintenance check in `set` ends after this time.', { level: 9 })),
-    expiredOutput: optional(
-      text('The maintenance check is removed only if it has this output.', { level: 9 }),
-    ),
+    maintenanceMs: optional(int('The maintenance check in `set` ends after this time.')),
+    expiredOutput: optional(text('The maintenance check is removed only if it has this output.')),
     needsUniqueChecks,
     hasStatusCodes,
   },
@@ -238,7 +213,7 @@ export const FloatingDeregistration = struct('', {
   id: text("The service ID. A sidecar's ID deregisters only the sidecar."),
   generation: int('The expected generation, or 0 to deregister unconditionally.'),
   release: bool('Keeps the catalog entry and transfers ownership of the service to its assigned agent.'),
-  isRequested: optional(bool('With `generation`: the removal does not result from a failure.', { level: 7 })),
+  isRequested: optional(bool('With `generation`: the removal does not result from a failure.')),
 });
 export type FloatingDeregistration = Static<typeof FloatingDeregistration>;
 

@@ -27,7 +27,6 @@ export const KvVersion = struct(
     By: optional(
       text(
         "The author of that write: the person who signed in, or else the token's description. Needs `acl:read`.",
-        { level: 4 },
       ),
     ),
     Flags: uint64(),

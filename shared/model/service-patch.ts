@@ -40,9 +40,9 @@ export const ServiceUpdate = struct('Applies the patch, then removes tags, then 
   patch: ServicePatch,
   removeTags: listOf(text()),
   addTags: listOf(text()),
-  movesChecks: optional(bool('Network checks follow the address and port.', { level: 8 })),
+  movesChecks: optional(bool('Network checks follow the address and port.')),
 });
 export type ServiceUpdate = Static<typeof ServiceUpdate>;
 
-/** Acknowledges `move-checks`, which a 0.7.0 agent ignores. */
+/** Acknowledges `move-checks`, as the CLI of 0.10.0 requires. */
 export const MOVE_CHECKS_HEADER = 'X-Proconsul-Move-Checks';

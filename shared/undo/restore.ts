@@ -133,12 +133,7 @@ async function restoreInstance(
     );
     const forMs = end === undefined ? undefined : remainingMs(end, clock.nowMs());
     if (placed === undefined || (forMs !== undefined && forMs <= 0)) return;
-    await setMaintenance(send, placed, true, reason, forMs).catch(async (error: unknown) => {
-      if (forMs === undefined || statusOf(error) !== 400) throw error;
-      // An earlier release's agent has it now. It must not return to discovery early.
-      await setMaintenance(send, placed, true, reason);
-      throw new Error(`its maintenance no longer ends at ${end}. ${messageOf(error)}`);
-    });
+    await setMaintenance(send, placed, true, reason, forMs);
   } catch (error) {
     throw new Error(`It is registered again, but not in maintenance mode as it was: ${messageOf(error)}`);
   }

@@ -14,7 +14,7 @@ export interface Hello {
   readonly to?: string;
   /** The `host:port` on which the sender accepts connections. */
   readonly address?: string;
-  /** The sender's protocol level, filled in by `Connection`. 0.2.0 neither sends nor reads it. */
+  /** The sender's protocol level, filled in by `Connection`. */
   readonly level?: number;
   /** The sender's `ClusterIdentity` when it opens a Raft connection, and a server's `ClusterReport` when it accepts any. */
   readonly cluster?: string | undefined;

@@ -1,7 +1,7 @@
 /** Logs the ambiguous writes that this gateway accepts, and reports them to the leader for `doctor`. */
 
 import type { Logger } from '../../../shared/log.ts';
-import type { AmbiguityKind } from '../../../shared/model/gateway-warnings.ts';
+import type { AmbiguityKind } from '../../../shared/model/ambiguous-writes.ts';
 import { CLIENT_ADDRESS_HEADER } from '../../http/headers.ts';
 import { headerOf } from '../../http/message.ts';
 import type { ReportEvent } from '../../telemetry/member-reports.ts';

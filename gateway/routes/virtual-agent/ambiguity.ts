@@ -7,13 +7,13 @@ import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { ASSIGNED_NODE_HEADER } from '../../../shared/http/placement-headers.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
+import type { AmbiguityKind } from '../../../shared/model/ambiguous-writes.ts';
 import {
   ambiguityText,
   type Explanation,
   takenCheckId,
   UNIQUE_CHECKS_HEADER,
 } from '../../../shared/model/ambiguous-writes.ts';
-import type { AmbiguityKind } from '../../../shared/model/gateway-warnings.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';

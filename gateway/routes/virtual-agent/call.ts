@@ -33,8 +33,6 @@ export interface IdCall extends Call {
   readonly id: string;
   /** The parsed body of a service's registration. */
   readonly body?: unknown;
-  /** Agents below this protocol level cannot serve the registration, so they are the last choice. */
-  readonly needs?: number | undefined;
   /** It may be sent again without an idempotency key, after an attempt whose outcome is unknown. */
   readonly isRepeatable?: boolean;
 }

@@ -5,7 +5,6 @@ import { ConsulError } from '../../../shared/errors.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
 import { absenceText, type Backend } from '../../../shared/model/api/support.ts';
-import { upgradeAgentText } from '../../../shared/model/floating.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
@@ -66,7 +65,6 @@ export function otherInstance(call: IdCall): UpstreamResponse {
 }
 
 export function lacksPatch(backend: Backend): string {
-  if (backend.product !== 'consul') return upgradeAgentText('it');
   return `${absenceText(backend, AGENT_OPERATIONS.agentServicePatch.origin)}. ${NOTHING_CHANGED}`;
 }
 

@@ -5,11 +5,8 @@ import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import { isScript } from '../../../shared/instances/check-kinds.ts';
 import { isMachineCheck, machineAt } from '../../../shared/instances/machine-checks.ts';
 import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
-import { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
 import { checksOf } from '../../../shared/model/definitions.ts';
-import { upgradeAgentText } from '../../../shared/model/floating.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
-import { queryValue, splitTarget } from '../../http/target.ts';
 import type { PoolBackend } from '../../upstream/backend.ts';
 import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { nameOf } from './agents.ts';
@@ -129,7 +126,6 @@ const PROCEEDING: Readonly<Record<Unknown['reason'], readonly Action[] | 'all'>>
 };
 
 const RETRY: Retry = { kind: 'retry' };
-const PATCH = AGENT_OPERATIONS.agentServicePatch.origin;
 
 export function planFor(call: IdCall, location: Location, view: View): Plan {
   const response = refusalOf(call, location, view);
@@ -211,7 +207,7 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
   }));
   if (targets.length > 0) return { ...plan, targets, warnings: common };
 
-  const node = chooseSubstitute(call, location, view, call.needs);
+  const node = chooseSubstitute(call, location, view);
   if (node === undefined) return RETRY;
   const owner = isCached ? { ...ownerOf(location, node), isFloating: call.kind === 'service' } : undefined;
   // Proconsul's agents add these themselves.
@@ -227,8 +223,6 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
 
 /** Any agent can patch a floating service, which does not move. */
 function planPatch(call: IdCall, location: Location, view: View): Plan {
-  const move = queryValue(splitTarget(call.request.target).query, 'move-checks') ?? '0';
-  const needs = (!/^(?:0|f|false)$/i.test(move) && PATCH.parameters?.['move-checks']) || PATCH.level;
   const usable = usableIn(location);
   if (
     location.kind === 'local' &&
@@ -236,20 +230,15 @@ function planPatch(call: IdCall, location: Location, view: View): Plan {
     location.holders.some(({ role }) => role !== 'hidden')
   )
     return { kind: 'refuse', response: messages.agentUnavailable(call) };
-  const able = usable.filter(({ node, role }) => role !== 'assigned' || node.level >= needs);
-  const all = able.map(replaceable);
-  if (able.length === 0 || able.length < usable.length) {
-    const node = chooseSubstitute(call, location, view, needs);
+  const holders = usable.map(replaceable);
+  if (holders.length === 0) {
+    const node = chooseSubstitute(call, location, view);
     if (node === undefined) return RETRY;
-    all.unshift({ node, ifSilent: 'retry' });
+    holders.push({ node, ifSilent: 'retry' });
   }
-  // A 0.7.0 agent would apply the patch and ignore the parameter.
-  const ignoring = all.findIndex(({ node: { level } }) => level >= PATCH.level && level < needs);
-  if (ignoring === 0)
-    return { kind: 'refuse', response: textResponse(400, upgradeAgentText('move-checks', '0.8.0')) };
-  const targets = (ignoring === -1 ? all : all.slice(0, ignoring)).map((target) => ({
+  const targets = holders.map((target) => ({
     ...target,
-    ifUnsupported: target.node.level < PATCH.level ? messages.lacksPatch(view.backend) : undefined,
+    ifUnsupported: hostsFloating(target.node) ? undefined : messages.lacksPatch(view.backend),
   }));
   return { kind: 'send', targets, unavailable: [], warnings: warningsOf(location, view) };
 }
@@ -319,23 +308,16 @@ export function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode
   );
 }
 
-/**
- * Chooses the agent that acts if no holder can. Undefined if each has another instance with the ID, which it would change instead.
- *
- * @param needs agents below this protocol level are the last choice
- */
-function chooseSubstitute(call: IdCall, location: Location, view: View, needs = 0): PoolNode | undefined {
+/** Chooses the agent that acts if no holder can. Undefined if each has another instance with the ID, which it would change instead. */
+function chooseSubstitute(call: IdCall, location: Location, view: View): PoolNode | undefined {
   const namesakes = namesakesOf(location);
   const isShared =
     namesakes.some(({ role }) => role !== 'hidden') ||
     (call.action === 'remove' && holdersOf(location).length > 1);
-  const usual = chooseOwner(call, view);
-  if (!isShared && (usual?.level ?? 0) >= needs) return usual;
+  if (!isShared) return chooseOwner(call, view);
   const taken = [...holdersOf(location), ...namesakes].map(({ node }) => node);
   const others = view.usable.filter((node) => !taken.includes(node));
-  const ranked = byRendezvous(call.id, others, nameOf);
-  const capable = ranked.filter(({ level }) => needs > 0 && level >= needs);
-  return capable.find(({ isDraining }) => !isDraining) ?? capable[0] ?? (isShared ? ranked[0] : usual);
+  return byRendezvous(call.id, others, nameOf)[0];
 }
 
 function usableIn(location: Location): Holder[] {

@@ -37,7 +37,7 @@ export function tryShortcut(context: Context, call: IdCall, isFirst: boolean): G
 async function claim(context: Context, call: IdCall): Promise<Guess> {
   const { clock, owners, poller, pool } = context;
   const { request } = call;
-  if (request.requestId === undefined || call.needs || poller.isDegraded()) return {};
+  if (request.requestId === undefined || poller.isDegraded()) return {};
   const nowMs = clock.monotonicMs();
   const node = ifUsable(
     context,

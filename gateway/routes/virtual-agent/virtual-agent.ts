@@ -1,11 +1,9 @@
 /** Presents all agents as one: routes each `/v1/agent/*` request as the operation table declares. */
 
-import { extendedKeys, META_KEYS_LEVEL } from '../../../shared/catalog/meta-keys.ts';
 import type { Random } from '../../../shared/env.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { STATUS_CODES_LEVEL } from '../../../shared/model/floating.ts';
 import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { scopeOf } from '../../http/scope.ts';
@@ -19,7 +17,7 @@ import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
 import type { Call, Context, IdCall } from './call.ts';
 import { drive } from './driver.ts';
 import { createFanOut } from './fan-out.ts';
-import { bodyValue, goField } from './json-members.ts';
+import { bodyValue } from './json-members.ts';
 import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { homesOf } from './plans.ts';
@@ -194,12 +192,9 @@ function registerService(context: Context, given: Call): Promise<UpstreamRespons
   const claims = checks
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
-  const namesCodes = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
-  const hasKeys = extendedKeys(Object(goField(body, 'Meta'))).length > 0;
-  const needs = hasKeys ? META_KEYS_LEVEL : namesCodes ? STATUS_CODES_LEVEL : undefined;
   return claimCheckIds(context, call, claims, async (claimed) => {
     const request = floating({ ...claimed, headers: context.poller.named(claimed.headers) });
-    const registration: IdCall = { ...call, action: 'register', kind: 'service', id, request, body, needs };
+    const registration: IdCall = { ...call, action: 'register', kind: 'service', id, request, body };
     const response = await drive(context, registration);
     // Without the body, the ID's hash selects the agent.
     return (await mayBeRefusedByHome(context, registration, response))

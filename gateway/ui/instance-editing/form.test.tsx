@@ -22,7 +22,6 @@ test.each([
   [[{ isLeader: true, role: 'server', version: '0.10.0', allowsMetaKeys: true }], undefined],
   [[], undefined],
   [[{ isLeader: true, role: 'server', version: '0.10.0' }], 'set extended_meta_keys'],
-  [[{ isLeader: true, role: 'server', version: '0.9.0', node: 's1' }], 'upgrade s1'],
 ])('a Meta key with a dot and the agents %j', async (pool, refusal) => {
   const page = await showPage(
     <InstanceForm template={{ Name: 'web', Address: '10.0.0.1', Meta: { 'a.b': 'c' } }} />,

@@ -13,7 +13,6 @@ import {
   catalogReportChecks,
   floatingResults,
 } from '../../rpc/endpoints.ts';
-import { OptionalCall } from '../../rpc/optional-call.ts';
 import { adoptLastStatuses, isPlaceholder } from '../local/damaged-checks.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
 import { isSameNode } from '../local/same.ts';
@@ -59,19 +58,15 @@ export class CatalogRequests {
   readonly #inventory: InventoryReader;
   readonly #reports: CheckReports;
   readonly #results: ResultBatches;
-  readonly #typedWaits: OptionalCall;
-  readonly #requestedRemovals: OptionalCall;
 
   constructor(options: CatalogRequestOptions) {
     this.#options = options;
-    this.#requestedRemovals = new OptionalCall(options.env.clock);
     this.#inventory = new InventoryReader(options.backend, options.env.clock, options.state);
     this.#reports = new CheckReports({
       state: options.state,
       nodeName: () => options.node().nodeName,
       send: (report) => this.#sendReport(report),
     });
-    this.#typedWaits = new OptionalCall(options.env.clock);
     this.#results = new ResultBatches(options.env.clock, (results) => this.#sendResults(results));
   }
 
@@ -180,16 +175,11 @@ export class CatalogRequests {
     );
   }
 
-  #sendResults(typed: FloatingResult[]): Promise<readonly boolean[]> {
+  #sendResults(results: FloatingResult[]): Promise<readonly boolean[]> {
     const { backend, node } = this.#options;
-    const send = (results: FloatingResult[]) =>
-      this.#call(this.#ownToken(), (call) =>
-        backend.write(floatingResults, { node: node().nodeName, results }, call),
-      );
-    if (typed.every(({ wait }) => wait === undefined)) return send(typed);
-    return this.#typedWaits
-      .attempt(() => send(typed))
-      .then((applied) => applied ?? send(typed.map(({ wait: _, ...result }) => result)));
+    return this.#call(this.#ownToken(), (call) =>
+      backend.write(floatingResults, { node: node().nodeName, results }, call),
+    );
   }
 
   #sendReport(report: CheckReport): Promise<CheckReportOutcome> {
@@ -244,9 +234,11 @@ export class CatalogRequests {
   async #deregister(serviceId: string, call: CallOptions): Promise<void> {
     const { backend, node, state } = this.#options;
     const request = deregisterRequest(node(), serviceId, '');
-    const asRequested = () => backend.write(catalogDeregister, { ...request, IsRequested: true }, call);
-    if (state.reaped.has(serviceId) || (await this.#requestedRemovals.attempt(asRequested)) === undefined)
-      await backend.write(catalogDeregister, request, call);
+    await backend.write(
+      catalogDeregister,
+      state.reaped.has(serviceId) ? request : { ...request, IsRequested: true },
+      call,
+    );
   }
 
   /** Repeats an accepted registration with another token. @returns whether the servers accept that token too */

@@ -2,7 +2,6 @@
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome, StandIn } from '../../../shared/model/check-report.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import type { LocalState } from '../local/local-state.ts';
 import { checkReport, isDenied } from './messages.ts';
 
@@ -63,7 +62,7 @@ export class CheckReports {
     try {
       return await this.#options.send(report);
     } catch (error) {
-      if (!isUpgradeRequired(error) && !isDenied(error)) throw error;
+      if (!isDenied(error)) throw error;
       return undefined;
     }
   }

@@ -26,7 +26,7 @@ export class InventoryReader {
   constructor(backend: Backend, clock: Clock, state: LocalState) {
     this.#backend = backend;
     this.#state = state;
-    // Besides old servers, this covers an agent token without `node:write`.
+    // The servers refuse an agent token without `node:write`.
     this.#abridged = new OptionalCall(clock, (error) => outcomeOf(error) !== 'failed');
   }
 

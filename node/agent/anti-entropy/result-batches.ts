@@ -24,7 +24,7 @@ export class ResultBatches {
   constructor(clock: Clock, send: (results: FloatingResult[]) => Promise<readonly boolean[]>) {
     this.#clock = clock;
     this.#send = send;
-    // Besides old servers, this covers an agent token without `node:write` and a batch that is too large.
+    // The servers refuse an agent token without `node:write` and a batch that is too large.
     this.#call = new OptionalCall(clock, (error) => outcomeOf(error) !== 'failed');
   }
 

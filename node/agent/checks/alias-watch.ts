@@ -5,7 +5,6 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { type Blocking, follow } from '../../lib/follow.ts';
 import type { Backend, ReadOptions } from '../../rpc/backend.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { catalogNodeServices, floatingAliased, healthNodeChecks } from '../../rpc/endpoints.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
 import { type AliasTarget, aliasResult } from './alias.ts';
@@ -127,7 +126,7 @@ export function watchFloatingAlias(options: RemoteAliasOptions, service: string,
       else report(critical(`Several nodes have service ${target.serviceId}; name one in AliasNode`));
     },
     failed(error) {
-      if (!isUpgradeRequired(error) && !isDenied(error)) return;
+      if (!isDenied(error)) return;
       const { output } = aliasResult(target, [], false);
       report(critical(`${output}, and other nodes could not be searched: ${messageOf(error)}`));
     },

@@ -5,7 +5,6 @@ import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import {
-  CRASH_LEVEL,
   confirmationLimitMs,
   isWorse,
   type OpinionRequest,
@@ -82,10 +81,8 @@ export class FailureReview {
 
   /** An agent-local service has no witness. A floating one keeps its timing if the servers cannot provide one. */
   confirmCrash(checkId: string): Promise<PortVerdict> {
-    const { contact, level } = this.#link;
     if (this.#floatingCheck(checkId) === undefined) return Promise.resolve({ kind: 'alone', witnesses: [] });
-    if (contact === 'unsupported' || (contact === 'established' && level < CRASH_LEVEL))
-      return Promise.resolve({ kind: 'unconfirmed', witnesses: [] });
+    if (this.#link.contact === 'unsupported') return Promise.resolve({ kind: 'unconfirmed', witnesses: [] });
     return this.inquire(checkId, { isPortClosed: true });
   }
 

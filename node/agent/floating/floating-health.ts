@@ -3,7 +3,7 @@
 import { type ConsulError, messageOf } from '../../../shared/errors.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
-import { floatingDrain, floatingExchange, floatingHandOver } from '../../rpc/endpoints.ts';
+import { floatingDrain, floatingExchange } from '../../rpc/endpoints.ts';
 import type { HoldEvent, Task, TaskResult } from '../../rpc/floating-messages.ts';
 import { type CheckResult, passing } from '../checks/types.ts';
 import { CrashDetector } from '../crashes/crash-detector.ts';
@@ -62,7 +62,7 @@ export class FloatingHealth implements CheckReview {
     this.#isolation = new Isolation(options);
   }
 
-  /** Whether the servers are known to support protocol level 4. */
+  /** Whether the leader is known to accept this agent's exchanges. */
   get isSupported(): boolean {
     return this.#link.contact === 'established';
   }
@@ -160,7 +160,7 @@ export class FloatingHealth implements CheckReview {
   }
 
   async handOver(): Promise<boolean> {
-    return this.#link.level >= floatingHandOver.level && handOver(this.#options, this.#call());
+    return this.#link.hasResponded && handOver(this.#options, this.#call());
   }
 
   #run(task: Task): TaskResult | undefined | Promise<TaskResult | undefined> {

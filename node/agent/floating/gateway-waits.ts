@@ -2,7 +2,7 @@
 
 import { notCurrentOutput } from '../../../shared/floating/ttl-waits.ts';
 import { NS_PER_MS } from '../../../shared/formats/durations.ts';
-import { CRASH_LEVEL, type HeartbeatPath } from '../../rpc/floating-messages.ts';
+import type { HeartbeatPath } from '../../rpc/floating-messages.ts';
 import type { CrashDetector } from '../crashes/crash-detector.ts';
 import type { HealthOptions } from './health-options.ts';
 import { HeartbeatRoutes } from './heartbeat-routes.ts';
@@ -32,7 +32,7 @@ export class GatewayWaits {
     const { env, floatingHeartbeatWaitMs, registry } = this.#options;
     const { awaitedGateway, definition } = registry().state.floatingCheck(checkId) ?? {};
     const ttlMs = (definition?.TTL ?? 0) / NS_PER_MS;
-    const mayWait = this.#link.level >= CRASH_LEVEL && expiredForMs < floatingHeartbeatWaitMs;
+    const mayWait = this.#link.hasResponded && expiredForMs < floatingHeartbeatWaitMs;
     return ttlMs > 0 && mayWait
       ? this.routes.pathOf(checkId, ttlMs, awaitedGateway, env.clock.monotonicMs())
       : undefined;

@@ -9,13 +9,7 @@ import {
   RELEASE_MS,
 } from '../../../shared/floating/floating-timing.ts';
 import { floatingHeartbeat } from '../../rpc/endpoints.ts';
-import {
-  CRASH_LEVEL,
-  type HeartbeatSource,
-  type RelayedHeartbeat,
-  type Task,
-  type TaskResult,
-} from '../../rpc/floating-messages.ts';
+import type { HeartbeatSource, RelayedHeartbeat, Task, TaskResult } from '../../rpc/floating-messages.ts';
 import type { CheckResult } from '../checks/types.ts';
 import type { CrashDetector } from '../crashes/crash-detector.ts';
 import type { HealthOptions } from './health-options.ts';
@@ -71,7 +65,7 @@ export class HeartbeatDelivery {
    */
   async relay(given: RelayedHeartbeat, source: HeartbeatSource | undefined, token: string): Promise<boolean> {
     const { backend, datacenter, env } = this.#options;
-    const heartbeat = source && this.#link.level >= CRASH_LEVEL ? { ...given, source } : given;
+    const heartbeat = source ? { ...given, source } : given;
     for (let attempt = 1; ; attempt++) {
       try {
         return await backend.write(floatingHeartbeat, heartbeat, { datacenter, token });

@@ -39,7 +39,7 @@ export class LeaderLink {
   readonly #finished: ExchangeRequest['finished'] = [];
   /** Empty without contact, which makes the leader respond at once. */
   #epoch = '';
-  #level = 0;
+  #hasResponded = false;
   #contact: Contact | undefined;
   #newest = 0;
   #isPolling = false;
@@ -52,9 +52,9 @@ export class LeaderLink {
     this.#options = options;
   }
 
-  /** The cluster's protocol level in the last response, or 0 if the servers do not tell it. */
-  get level(): number {
-    return this.#level;
+  /** Whether a leader has ever accepted an exchange. Unlike `contact`, it lasts through an election. */
+  get hasResponded(): boolean {
+    return this.#hasResponded;
   }
 
   /** Undefined until the first exchange has ended. */
@@ -109,8 +109,8 @@ export class LeaderLink {
     else this.#onResponse(outcome.response);
   }
 
-  #onResponse({ epoch, level = 0, tasks, verdicts }: ExchangeResponse): void {
-    this.#level = level;
+  #onResponse({ epoch, tasks, verdicts }: ExchangeResponse): void {
+    this.#hasResponded = true;
     this.#failures = 0;
     if (epoch !== this.#epoch) {
       this.#reset(epoch);
@@ -151,8 +151,7 @@ export class LeaderLink {
     const result = await this.#options.run(task);
     if (epoch !== this.#epoch) return;
     this.#started.delete(id);
-    // A 0.6.0 leader reads a result without `isRefused` in an older format.
-    this.#finished.push({ id, result: result ? { ...result, isRefused: result.isRefused ?? false } : null });
+    this.#finished.push({ id, result: result ?? null });
     this.flush();
   }
 }

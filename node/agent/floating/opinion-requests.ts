@@ -15,7 +15,7 @@ import type { CheckResult } from '../checks/types.ts';
 
 /**
  * - `lost`: the leader is unreachable. Nothing can be published, so failures wait.
- * - `unsupported`: the servers run an older release or refuse this agent's token. The agent decides alone.
+ * - `unsupported`: the servers refuse this agent's token. The agent decides alone.
  */
 export type Contact = 'established' | 'lost' | 'unsupported';
 

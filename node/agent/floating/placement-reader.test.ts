@@ -1,6 +1,5 @@
 import { deflateRawSync } from 'node:zlib';
 import { beforeEach, expect, test } from 'vitest';
-import { upgradeRequired } from '../../rpc/call-level.ts';
 import {
   catalogRegister,
   floatingAssign,
@@ -18,7 +17,6 @@ let harness: Harness;
 let reader: PlacementReader;
 let held: Map<string, { id: string; generation: number }>;
 let transfers: string[];
-let isOld: boolean;
 let clock: Harness['env']['clock'];
 
 function cluster(prefix = 's', count = MIN_PLACEMENTS + 10) {
@@ -52,14 +50,9 @@ async function read() {
 
 beforeEach(async () => {
   harness = cluster();
-  isOld = false;
   clock = harness.env.clock;
   const backend = {
     async read(endpoint, args) {
-      if (isOld && endpoint.level > 4) {
-        transfers.push('refused');
-        throw upgradeRequired(endpoint.name, endpoint.level, []);
-      }
       const block = { minIndex: 0, waitMs: 0, needsLeader: false };
       const reply = await (await harness.readCache.block(readHandler(endpoint), args, block)).leaderRead();
       transfers.push(reply.value.changed === undefined ? 'all' : `${reply.value.changed.length} changes`);
@@ -136,14 +129,6 @@ test('repeats a listing that the agent has discarded', async () => {
   clock.advance(MAX_AGE_MS);
   await discard();
   expect(await read()).toBe('all');
-});
-
-test('asks servers of an earlier release again after a minute', async () => {
-  isOld = true;
-  expect([await read(), await read()]).toEqual(['refused,all', 'all']);
-  isOld = false;
-  clock.advance(MAX_AGE_MS);
-  expect([await read(), await read()]).toEqual(['all', '0 changes']);
 });
 
 test('brings a complete list up to date, unless a placement was removed', async () => {

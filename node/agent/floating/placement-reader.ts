@@ -4,7 +4,6 @@ import type { Clock } from '../../../shared/env.ts';
 import type { FloatingPlace, PlacementTotals } from '../../../shared/model/floating.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { floatingChanges, floatingOnNode } from '../../rpc/endpoints.ts';
-import { OptionalCall } from '../../rpc/optional-call.ts';
 import { type LocalState, MIN_PLACEMENTS } from '../local/local-state.ts';
 
 export interface Listing {
@@ -22,7 +21,6 @@ export class PlacementReader {
   readonly #backend: Backend;
   readonly #clock: Clock;
   readonly #local: LocalPlacements;
-  readonly #changes: OptionalCall;
   #since = 0;
   #completeMs = Number.NEGATIVE_INFINITY;
 
@@ -30,15 +28,13 @@ export class PlacementReader {
     this.#backend = backend;
     this.#clock = clock;
     this.#local = local;
-    this.#changes = new OptionalCall(clock);
   }
 
   /** @throws ConsulError */
   async read(node: string, options: ReadOptions): Promise<ReadReply<Listing>> {
     const isRecent = this.#clock.monotonicMs() - this.#completeMs < MAX_AGE_MS;
     const isLong = this.#local.placementTotals.count >= MIN_PLACEMENTS;
-    const changes = isRecent && isLong ? await this.#readChanges(node, this.#since, options) : undefined;
-    if (changes !== undefined) return changes;
+    if (isRecent && isLong) return this.#readChanges(node, this.#since, options);
     const reply = await this.#backend.read(floatingOnNode, { node }, options);
     return { ...reply, value: { places: reply.value } };
   }
@@ -53,7 +49,7 @@ export class PlacementReader {
   async catchUp(node: string, listed: ReadReply<Listing>, options: ReadOptions): Promise<ReadReply<Listing>> {
     if (listed.value.totals !== undefined || listed.value.places.length < MIN_PLACEMENTS) return listed;
     const changes = await this.#readChanges(node, listed.meta.index, options);
-    if (changes === undefined || changes.meta.index < listed.meta.index) return listed;
+    if (changes.meta.index < listed.meta.index) return listed;
     const { places: changed, totals } = changes.value;
     const changedIds = new Set(changed.map(({ id }) => id));
     const places = [...listed.value.places.filter(({ id }) => !changedIds.has(id)), ...changed];
@@ -93,11 +89,9 @@ export class PlacementReader {
     return count === totals.count && generationSum === totals.generationSum;
   }
 
-  #readChanges(node: string, since: number, options: ReadOptions): Promise<ReadReply<Listing> | undefined> {
-    return this.#changes.attempt(async () => {
-      const reply = await this.#backend.read(floatingChanges, { node, since }, options);
-      const { changed: places, ...totals } = reply.value;
-      return { ...reply, value: { places, totals } };
-    });
+  async #readChanges(node: string, since: number, options: ReadOptions): Promise<ReadReply<Listing>> {
+    const reply = await this.#backend.read(floatingChanges, { node, since }, options);
+    const { changed: places, ...totals } = reply.value;
+    return { ...reply, value: { places, totals } };
   }
 }

@@ -13,7 +13,6 @@ import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/d
 import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
-import { upgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
@@ -24,7 +23,6 @@ import {
   floatingList,
   floatingOnNode,
   floatingRegister,
-  floatingResults,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
 import { REFUSAL_MAX_AGE_MS } from '../../rpc/optional-call.ts';
@@ -58,7 +56,8 @@ const backend: Backend = {
   readLocal: () => undefined,
   async write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args) {
     // The leader's coordination is tested in test/sim/reachability.
-    if (endpoint.level >= 4 && endpoint !== floatingResults) throw upgradeRequired(endpoint.name, 4, []);
+    if (/Exchange|Heartbeat|Recheck|Drain|HandOver|Gateway|ReportChecks/.test(endpoint.name))
+      throw permissionDenied();
     return harness.write(endpoint, args);
   },
 };
@@ -400,7 +399,6 @@ describe('a full sync with many placements', () => {
 
   it.each([
     ['current servers', undefined],
-    ['older servers', upgradeRequired(floatingInventory.name, 5, [])],
     ['a token without node:write', permissionDenied()],
   ])('repairs changes to the catalog with %s', async (_, refusal) => {
     const { read } = backend;

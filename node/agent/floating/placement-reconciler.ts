@@ -112,7 +112,7 @@ export class PlacementReconciler {
   constructor(options: PlacementReconcilerOptions) {
     this.#options = options;
     this.#reader = new PlacementReader(options.backend, options.env.clock, options.registry.state);
-    this.#writer = new PlacementWriter(options.backend, options.env.clock);
+    this.#writer = new PlacementWriter(options.backend);
     this.progress = new PlacementProgress(options.env.clock, () => this.refresh());
     this.orphans = new Orphans({
       ...options,

@@ -21,8 +21,6 @@ export interface LocalAgentOptions extends Config {
   readonly manifest?: Manifest | undefined;
   /** LAN members, ≥ 1: scales the anti-entropy and coordinate intervals. */
   readonly clusterSize: () => number;
-  /** The names of the known servers that lack a protocol level. */
-  readonly serversBelow?: ((level: number) => readonly string[]) | undefined;
   /** Whether any known server has `extended_meta_keys`. */
   readonly serversAllowMetaKeys?: (() => boolean) | undefined;
   /** Called when the servers start or stop refusing this agent's catalog updates. */

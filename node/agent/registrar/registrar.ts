@@ -6,8 +6,6 @@ import {
   extendedKeys,
   hasNewKey,
   keysHeldBy,
-  META_KEYS_FEATURE,
-  META_KEYS_LEVEL,
   NO_KEY,
 } from '../../../shared/catalog/meta-keys.ts';
 import { defaultPort } from '../../../shared/catalog/service-ports.ts';
@@ -24,7 +22,6 @@ import {
 import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
-import { upgradeRequired } from '../../rpc/call-level.ts';
 import { catalogDefinitions, catalogHolders, floatingInventory } from '../../rpc/endpoints.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
@@ -47,14 +44,7 @@ import type { DeregisterServiceOptions, LocalAgent, RegisterServiceOptions } fro
 export interface RegistrarOptions
   extends Pick<
     LocalAgentOptions,
-    | 'agentToken'
-    | 'backend'
-    | 'datacenter'
-    | 'extendedMetaKeys'
-    | 'log'
-    | 'nodeName'
-    | 'serversAllowMetaKeys'
-    | 'serversBelow'
+    'agentToken' | 'backend' | 'datacenter' | 'extendedMetaKeys' | 'log' | 'nodeName' | 'serversAllowMetaKeys'
   > {
   readonly registry: Registry;
   readonly sync: Pick<AntiEntropy, 'pushed'>;
@@ -93,7 +83,6 @@ export function createRegistrar({
   log,
   nodeName,
   serversAllowMetaKeys,
-  serversBelow,
   registry,
   sync,
   reconciler,
@@ -159,11 +148,7 @@ export function createRegistrar({
     const floats =
       (options.isFloating === true || cas !== undefined) &&
       (placement !== undefined || registry.state.service(mainId) === undefined);
-    const prepared = prepare(definition, options, () =>
-      floats
-        ? ANY_KEY
-        : ownAdmission(mainId, { ...definition.Meta, ...definition.Connect?.SidecarService?.Meta }),
-    );
+    const prepared = prepare(definition, options, () => (floats ? ANY_KEY : ownAdmission(mainId)));
     for (const { checks, isSidecar, service } of prepared)
       authorizeRegistration(
         (isSidecar && options.sidecarCaller) || caller,
@@ -240,13 +225,8 @@ export function createRegistrar({
     return keysHeldBy(services.get(id)?.Meta, services.get(sidecarIdOf(id))?.Meta);
   }
 
-  /** @throws ConsulError if an extended key is new, and a server could not store it */
-  function ownAdmission(id: string, wanted: Service['Meta']): AdmitsKey {
-    const isHeld = heldKeys(id);
-    if (!extendedMetaKeys || !hasNewKey(wanted, isHeld)) return isHeld;
-    const outdated = serversBelow?.(META_KEYS_LEVEL) ?? [];
-    if (outdated.length > 0) throw upgradeRequired(META_KEYS_FEATURE, META_KEYS_LEVEL, outdated);
-    return ANY_KEY;
+  function ownAdmission(id: string): AdmitsKey {
+    return extendedMetaKeys ? ANY_KEY : heldKeys(id);
   }
 
   async function patchService(caller: AgentCaller, update: ServiceUpdate): Promise<string[]> {
@@ -294,8 +274,11 @@ export function createRegistrar({
     const reason = unmanagedReason({ Source: before.source, Node: nodeName, Definition });
     if (reason !== undefined)
       throw new ConsulError('conflict', 409, `The service cannot be patched. ${reason}`);
-    requireValidUpdate(before.service, update, state.service(sidecarIdOf(id))?.isSidecar === true, (meta) =>
-      ownAdmission(id, meta),
+    requireValidUpdate(
+      before.service,
+      update,
+      state.service(sidecarIdOf(id))?.isSidecar === true,
+      ownAdmission(id),
     );
     const service = updatedService(before.service, update);
     const edited = { service, token: caller.token, isSidecar: before.isSidecar, checks: [] };

@@ -1,6 +1,6 @@
 /** An in-memory catalog `Backend` for tests that can inject failures, delay responses and record calls. */
 
-import { type ConsulError, noClusterLeader, refused } from '../../../shared/errors.ts';
+import { type ConsulError, noClusterLeader, permissionDenied, refused } from '../../../shared/errors.ts';
 import type {
   DeregisterRequest,
   HealthCheck,
@@ -11,7 +11,6 @@ import type {
 import { TRUSTED } from '../../acl/caller.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, JsonReply, ReadOptions, ReadReply } from '../../rpc/backend.ts';
-import { upgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 
 export interface RecordedWrite {
@@ -19,6 +18,8 @@ export interface RecordedWrite {
   readonly args: unknown;
   readonly token: string;
 }
+
+const AGENT_ONLY = /^(Catalog\.ReportChecks|Floating\.(?!Register|Checks|Deregister))/;
 
 export class FakeBackend implements Backend {
   node: Node | null = null;
@@ -85,8 +86,8 @@ export class FakeBackend implements Backend {
     args: Args,
     options: CallOptions,
   ): Promise<Result> {
-    // Like servers below protocol level 4.
-    if (endpoint.level >= 4) throw upgradeRequired(endpoint.name, endpoint.level, []);
+    // Like an agent token without `node:write`.
+    if (AGENT_ONLY.test(endpoint.name)) throw permissionDenied();
     const seen = { name: endpoint.name, args, token: options.token };
     this.writes.push(seen);
     this.inFlight++;

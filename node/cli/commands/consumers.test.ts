@@ -41,6 +41,6 @@ test('an empty list says what it may lack, and an older cluster is an error', as
     expect(await run(['web'], response)).toMatchObject({
       code: 1,
       out: '',
-      err: expect.stringContaining('0.5.0'),
+      err: expect.stringContaining('0.10.0'),
     });
 });

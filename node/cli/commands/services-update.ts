@@ -1,7 +1,7 @@
 /** `services update`: changes some fields of a registered instance. */
 
 import { withErrorPrefix } from '../../../shared/errors.ts';
-import { MOVE_CHECKS_HEADER, type ServicePatch } from '../../../shared/model/service-patch.ts';
+import type { ServicePatch } from '../../../shared/model/service-patch.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, int, list, pairs, text } from '../command.ts';
@@ -54,11 +54,7 @@ export const update = clientCommand({
       JSON.stringify(patch),
       'PATCH',
     );
-    const headers = await withErrorPrefix(`Error updating service ${JSON.stringify(id)}`, patched);
-    if (movesChecks && !(MOVE_CHECKS_HEADER.toLowerCase() in headers))
-      throw new Error(
-        `Service ${JSON.stringify(id)} was updated, but its checks were not moved, because the agent is older than 0.8.0. Register it again.`,
-      );
+    await withErrorPrefix(`Error updating service ${JSON.stringify(id)}`, patched);
     return `Updated service: ${id}\n`;
   },
 });

@@ -3,7 +3,6 @@
 import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, parse } from 'node:path';
 import type { Readable } from 'node:stream';
-import { RequestError } from '../../../shared/client/transport.ts';
 import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
 import { WARNING_HEADER } from '../../../shared/http/warning-header.ts';
@@ -209,13 +208,9 @@ async function write(content: AsyncIterable<Uint8Array>, path: string): Promise<
   }
 }
 
-/** An older agent does not know the path, and an older server does not know the RPC. */
+/** Consul does not know the path. */
 function explainUnsupported(error: unknown): never {
   if (absenceOf(error) !== undefined)
     throw new Error(`${messageOf(namingAbsence('-exact', error))} Nothing was restored`);
-  if (error instanceof RequestError && error.message.includes('malformed RPC message'))
-    throw new Error(
-      '-exact needs Proconsul 0.8.0 or later on this agent and all servers. Nothing was restored',
-    );
   throw error;
 }

@@ -47,7 +47,7 @@ test.each<[string, readonly Server[], string | undefined, string[]]>([
     'a server of unknown version',
     three({ version: '' }),
     's2',
-    ['the version of s3 is unknown: it runs 0.1.0, or the token lacks node:read'],
+    ['the version of s3 is unknown: the token may lack node:read'],
   ],
   [
     'a downgrade',
@@ -78,14 +78,19 @@ test.each([
   );
 });
 
-async function check(servers: readonly Server[], ...args: string[]) {
+async function check(servers: readonly Server[], name?: string, clients = []) {
   agent = await startFakeAgent({
     'GET /v1/operator/autopilot/state': {
       body: { Servers: Object.fromEntries(servers.map(({ version: _, ...each }) => [each.ID, each])) },
     },
-    'GET /v1/internal/proconsul/pool': { body: servers.map(({ ID: id, version }) => ({ id, version })) },
+    'GET /v1/internal/proconsul/pool': {
+      body: [...servers.map(({ ID: id, version }) => ({ id, version })), ...clients],
+    },
   });
-  const { code, err, out } = await runCli(['upgrade', 'check', ...args], { ...agent, clock: HURRIED });
+  const { code, err, out } = await runCli(['upgrade', 'check', ...(name ? [name] : [])], {
+    ...agent,
+    clock: HURRIED,
+  });
   return [code, out + err];
 }
 
@@ -102,4 +107,17 @@ test('sets the exit code and prints the obstacles or the next server', async () 
     expect.stringMatching(/^Not now:\n {2}without one more, 0 of 1/),
   ]);
   expect(await check(old, 's9')).toEqual([1, 'No server "s9"\n']);
+});
+
+test('names the live agents that the new servers would refuse', async () => {
+  const servers = three().map((each) => ({ ...each, version: PRODUCT_VERSION }));
+  const clients = [
+    { node: 'c1', status: 'alive', version: '0.9.0' },
+    { node: 'c2', status: 'alive', version: '0.10.0' },
+    { node: 'c3', status: 'left', version: '0.9.0' },
+  ];
+  expect(await check(servers, 's1', clients)).toEqual([
+    1,
+    expect.stringContaining('would refuse c1 (0.9.0). Upgrade every member to 0.10.0 first'),
+  ]);
 });

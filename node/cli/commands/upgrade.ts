@@ -1,11 +1,19 @@
 /** `upgrade check`: checks whether a server can be stopped during a rolling upgrade. */
 
+import { someOf } from '../../../shared/consumers/describe.ts';
 import { pause } from '../../../shared/env.ts';
+import { levelOfRelease, MIN_PEER_LEVEL, UPGRADE_STEP } from '../../../shared/wire/protocol-level.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import { clientCommand } from '../client-command.ts';
 import type { CommandGroup } from '../command.ts';
-import { describeFirstRelease, FIRST_RELEASE_REMEDY, type PoolVersion } from '../first-release.ts';
+
+interface PoolAgent {
+  readonly id: string;
+  readonly node: string;
+  readonly status: string;
+  readonly version?: string;
+}
 
 interface Server {
   readonly ID: string;
@@ -23,10 +31,13 @@ const RECHECK_DELAY_MS = 1000;
 
 async function serversNow(client: ApiClient): Promise<readonly Server[]> {
   type State = { Servers: Readonly<Record<string, Omit<Server, 'version'>>> };
-  // The pool comes first: it needs no leader, and an upgraded server among 0.1.0 servers has none.
-  const pool = await client.get<PoolVersion[]>('/v1/internal/proconsul/pool');
-  const incompatible = describeFirstRelease(pool);
-  if (incompatible !== undefined) throw new Error(`${incompatible}. ${FIRST_RELEASE_REMEDY}`);
+  // The pool comes first: it needs no leader, and an upgraded server among outdated ones has none.
+  const pool = await client.get<PoolAgent[]>('/v1/internal/proconsul/pool');
+  const outdated = pool
+    .filter(({ status, version = '' }) => status === 'alive' && levelOfRelease(version) < MIN_PEER_LEVEL)
+    .map(({ node, version }) => `${node} (${version || 'unknown version'})`);
+  if (outdated.length > 0)
+    throw new Error(`servers of this release would refuse ${someOf(outdated.sort())}. ${UPGRADE_STEP}`);
   const state = await client.get<State>('/v1/operator/autopilot/state');
   const versions = new Map(pool.map(({ id, version = '' }) => [id, version]));
   return Object.values(state.Servers).map((server) => ({
@@ -40,9 +51,9 @@ const check = clientCommand({
   usage: `Usage: proconsul upgrade check [options] [SERVER]
 
   Checks that SERVER, a name or an ID, can be stopped for an upgrade: the other
-  servers have a quorum, have caught up, and run versions compatible with this
-  binary. Without SERVER, checks that any one server can be stopped and names
-  the next one to upgrade.
+  servers have a quorum, have caught up, and all agents run versions compatible
+  with this binary. Without SERVER, checks that any one server can be stopped
+  and names the next one to upgrade.
 
   Exits with 0 if it is safe. Otherwise prints the reasons and exits with 1.
   With ACLs the token needs 'operator:read' and 'node:read'.
@@ -107,8 +118,7 @@ export function obstacles(servers: readonly Server[], stopped: Server | undefine
     else if (Status === 'non-voter' && !ReadReplica) reasons.push(`${Name} has no vote yet`);
   }
   for (const { Name, version } of servers) {
-    if (version === '')
-      reasons.push(`the version of ${Name} is unknown: it runs 0.1.0, or the token lacks node:read`);
+    if (version === '') reasons.push(`the version of ${Name} is unknown: the token may lack node:read`);
     else if (compareVersions(version, own) > 0)
       reasons.push(`${Name} runs ${version}: this program, ${own}, may be unable to read its data`);
     else if (isSkipping(version, own))
@@ -123,7 +133,7 @@ function nextOf(servers: readonly Server[], own: string): Server | undefined {
   return old.find(({ Status }) => Status !== 'leader') ?? old[0];
 }
 
-/** A release can read the data of the previous release (docs/internals/storage.md). */
+/** Only adjacent releases run side by side. */
 function isSkipping(from: string, to: string): boolean {
   const [oldMajor = 0, oldMinor = 0] = from.split('.').map(Number);
   const [major = 0, minor = 0] = to.split('.').map(Number);

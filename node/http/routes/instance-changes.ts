@@ -1,7 +1,6 @@
 /** `?changes` on the instance lists, with which a gateway's change streams avoid reading a whole service again. */
 
 import type { InstanceChanges } from '../../../shared/model/catalog.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import { CACHED_DISCOVERY, DISCOVERY, serveRead } from '../read.ts';
 import { readOptions } from '../read-options.ts';
@@ -16,10 +15,8 @@ export function serveInstances<Args extends { readonly kind: string }, Entry>(
   args: Args,
 ): Promise<Reply> {
   const { query } = request;
-  const serveList = () => serveRead(request, list, args, CACHED_DISCOVERY);
-  if (!query.has('changes') || args.kind !== 'service' || query.text('peer') !== '') return serveList();
+  if (!query.has('changes') || args.kind !== 'service' || query.text('peer') !== '')
+    return serveRead(request, list, args, CACHED_DISCOVERY);
   const since = Math.min(readOptions(request, DISCOVERY).options.minIndex ?? 0, Number.MAX_SAFE_INTEGER);
-  return serveRead(request, changes, { ...args, kind: 'service', since }, DISCOVERY).then((reply) =>
-    isUpgradeRequired(reply.error) ? serveList() : reply,
-  );
+  return serveRead(request, changes, { ...args, kind: 'service', since }, DISCOVERY);
 }

@@ -4,21 +4,16 @@ import { CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { ConsumerReport } from '../../../shared/model/consumers.ts';
 import { GatewayStatus } from '../../../shared/model/gateway-status.ts';
-import { GatewayWarning } from '../../../shared/model/gateway-warnings.ts';
 import { MemberReport } from '../../../shared/model/member-report.ts';
 import { MigrationUpdate } from '../../../shared/model/migration.ts';
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
 import {
   catalogDefinitions,
   catalogHolders,
-  consumersReport,
   floatingFindings,
   floatingHostBound,
   gatewayStatus,
-  gatewayWarningsList,
-  gatewayWarningsReport,
   internalGatewayServiceSummary,
   internalLocks,
   internalNodeDump,
@@ -43,7 +38,6 @@ import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { batch } from './batch.ts';
 import { leaderList, relayReport } from './consumers.ts';
-import { floatingPlacement } from './floating-placement.ts';
 import {
   decodeBody,
   decodeBytes,
@@ -94,27 +88,17 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
       cluster === undefined ? headers : [...headers, CLUSTER_HEADER, cluster],
     );
   },
-  internalFloatingService: (request) => floatingPlacement(request, 'service'),
-  internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
   internalClocks: (request) => leaderList(request, operatorClocks, {}),
-  internalGatewayWarnings: (request) => leaderList(request, gatewayWarningsList, {}),
   internalConditions: (request) => leaderList(request, memberConditions, {}),
   internalMemberReport: async (request) =>
     relayReport(request, memberReport, {
       source: 'gateway',
       report: await decodeBody(request, MemberReport),
     }),
-  internalGatewayWarningReport: async (request) =>
-    relayReport(request, gatewayWarningsReport, await decodeBody(request, GatewayWarning)),
   internalGatewayStatus: async (request) =>
     relayReport(request, gatewayStatus, await decodeBody(request, GatewayStatus)),
-  internalConsumerReport: async (request) =>
-    relayReport(request, consumersReport, {
-      source: 'gateway',
-      report: await decodeBody(request, ConsumerReport),
-    }),
   internalMigration: (request) => serveRead(request, migrationGet, {}, PLAIN_READ),
   internalMigrationLedger: (request) => serveRead(request, migrationLedger, {}, PLAIN_READ),
   internalMigrationUpdate: async (request) => {

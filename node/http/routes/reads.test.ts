@@ -2,7 +2,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { noPathToDatacenter } from '../../../shared/errors.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { upgradeRequired } from '../../rpc/call-level.ts';
 import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
@@ -386,12 +385,4 @@ test.each([
   '/v1/catalog/node/a?node-meta=a:b',
 ])('%s has no unsupported filter and is accepted', async (path) => {
   expect(await send(server, 'GET', path)).toMatchObject({ status: 200 });
-});
-
-test('?changes falls back to the whole list while the servers are of an earlier release', async () => {
-  server.backend.stub('Health.ServiceChanges', () => {
-    throw upgradeRequired('Health.ServiceChanges', 4, ['server1']);
-  });
-  expect((await send(server, 'GET', '/v1/health/service/web?changes&index=7')).status).toBe(200);
-  expect(server.backend.lastCall()).toMatchObject({ options: { minIndex: 7 } });
 });

@@ -20,7 +20,6 @@ import { type Command, logCommand } from './commands.ts';
 
 const objectsSet = logCommand(
   'acl-set',
-  2,
   (change, { table, objects }: { table: AclTable; objects: Unindexed<AclObjects[AclTable]>[] }) =>
     objects.map((object) => setAclObject(change, table, object)).at(-1),
 );
@@ -29,7 +28,6 @@ type NamedTable = 'acl-policies' | 'acl-roles';
 
 const objectReplaced = logCommand(
   'acl-replace',
-  6,
   (
     change,
     { table, object, cas }: { table: NamedTable; object: Unindexed<AclObjects[NamedTable]>; cas: number },
@@ -43,7 +41,6 @@ const objectReplaced = logCommand(
 
 const objectsDeleted = logCommand(
   'acl-delete',
-  2,
   function* (change, { table, ids }: { table: AclTable; ids: string[] }): Steps<true> {
     for (const id of ids) yield* deleteAclObject(change, table, id);
     return true;
@@ -53,12 +50,11 @@ const objectsDeleted = logCommand(
 
 export const bootstrapped = logCommand(
   'acl-bootstrap',
-  2,
   (change, { token, resetIndex }: { token: Unindexed<AclToken>; resetIndex: number }) =>
     bootstrap(change, token, resetIndex),
 );
 
-export const loggedIn = logCommand('acl-login', 2, (change, { token }: { token: Unindexed<AclToken> }) =>
+export const loggedIn = logCommand('acl-login', (change, { token }: { token: Unindexed<AclToken> }) =>
   setLoginToken(change, token),
 );
 
@@ -67,7 +63,7 @@ export type TokenDates = Pick<AclToken, 'AccessorID' | 'CreateIndex' | 'CreateTi
 };
 
 /** Unlike `acl-set`, it undoes no concurrent update or deletion. */
-export const tokensRedated = logCommand('acl-redate', 6, (change, { tokens }: { tokens: TokenDates[] }) => {
+export const tokensRedated = logCommand('acl-redate', (change, { tokens }: { tokens: TokenDates[] }) => {
   for (const { AccessorID, CreateIndex, CreateTime, ExpirationTime } of tokens) {
     const stored = tokenByAccessor(change.tables, AccessorID);
     if (stored?.CreateIndex === CreateIndex) setToken(change, { ...stored, CreateTime, ExpirationTime });

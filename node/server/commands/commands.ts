@@ -1,7 +1,7 @@
 /** Defines and encodes the commands of the Raft log. */
 
 import { refused } from '../../../shared/errors.ts';
-import { type ProtocolLevel, SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
+import { MIN_PEER_LEVEL, type ProtocolLevel, SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { inSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { Change } from '../../state/change.ts';
@@ -107,11 +107,14 @@ export interface LogCommand<Fields, Result> {
 /** A type-erased command. Its fields are trusted, since servers write them and the log is checksummed. */
 export type AnyLogCommand = LogCommand<never, unknown>;
 
+/** A command's type, and its protocol level if that is above `MIN_PEER_LEVEL`. */
+type Declared = string | readonly [type: string, level: ProtocolLevel];
+
 export function storeCommand<Fields extends object, Result>(
-  type: string,
-  level: ProtocolLevel,
+  declared: Declared,
   run: LogCommand<Fields, Result>['run'],
 ): LogCommand<Fields, Result> {
+  const [type, level] = typeof declared === 'string' ? [declared, MIN_PEER_LEVEL] : declared;
   return Object.assign((fields: Fields): Command<Result> => ({ type, ...fields }), { type, level, run });
 }
 
@@ -126,12 +129,11 @@ export interface Stamp {
  * @param isLong whether the command must be applied incrementally to avoid blocking the event loop
  */
 export function logCommand<Fields extends object, Result>(
-  type: string,
-  level: ProtocolLevel,
+  declared: Declared,
   apply: (change: Change, fields: Fields) => Result | Steps<Result>,
   isLong?: (tables: Tables, fields: Fields) => boolean,
 ): LogCommand<Fields, Result> {
-  return storeCommand(type, level, (store, fields: Fields & Stamp, index) => {
+  return storeCommand(declared, (store, fields: Fields & Stamp, index) => {
     const { by, nowMs = 0 } = fields;
     if (isLong?.(store.tables, fields) !== true)
       return store.change(index, nowMs, (change) => runToCompletion(apply(change, fields)), by);

@@ -7,7 +7,7 @@ import { carryInitialTokens } from './carried-tokens.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 
 /** Discards any restore in progress. `id` is a UUID chosen by the leader. */
-export const beginRestore = storeCommand('restore-begin', 2, (store, { id }: { id: string }): true => {
+export const beginRestore = storeCommand('restore-begin', (store, { id }: { id: string }): true => {
   store.beginRestore(id);
   return true;
 });
@@ -15,7 +15,6 @@ export const beginRestore = storeCommand('restore-begin', 2, (store, { id }: { i
 /** `sequence` counts from 0. */
 export const restorePiece = storeCommand(
   'restore-piece',
-  2,
   function* (
     store,
     { id, sequence, bytes }: { id: string; sequence: number; bytes: Uint8Array },
@@ -31,7 +30,6 @@ export const restorePiece = storeCommand(
  */
 export const finishRestore = storeCommand(
   'restore-finish',
-  2,
   function* (
     store,
     fields: {
@@ -61,7 +59,7 @@ export const finishRestore = storeCommand(
 );
 
 /** Discards the chunks, unless another restore has started. */
-export const abortRestore = storeCommand('restore-abort', 2, (store, { id }: { id: string }): true => {
+export const abortRestore = storeCommand('restore-abort', (store, { id }: { id: string }): true => {
   store.abortRestore(id);
   return true;
 });

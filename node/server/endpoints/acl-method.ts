@@ -5,7 +5,6 @@
 import { notFound, permissionDenied, refused } from '../../../shared/errors.ts';
 import type { BindingRule, BindingRuleRequest } from '../../../shared/model/acl.ts';
 import { aclNotFound } from '../../acl/caller-resolver.ts';
-import { upgradeRequired } from '../../rpc/call-level.ts';
 import {
   aclAuthMethodDelete,
   aclAuthMethodList,
@@ -18,7 +17,6 @@ import {
   aclOidcMethodList,
 } from '../../rpc/endpoints.ts';
 import { bindingRule, rulesOfMethod, tokenBySecret } from '../../state/acl.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -102,9 +100,6 @@ function storedRule(
   if (method === undefined) throw refused(`cannot find auth method with name ${JSON.stringify(AuthMethod)}`);
   checkRule(given, validatorOf(method, env));
   const { BindName, BindType, BindVars, Description, Selector } = given;
-  // A 0.2.0 leader would fail every login that matches such a rule.
-  if ((BindType === 'policy' || BindType === 'templated-policy') && clusterLevel(tables) < 3)
-    throw upgradeRequired(`the bind type ${BindType}`, 3, []);
   const isTaken = (id: string) => bindingRule(tables, id) !== undefined;
   const ID = existing?.ID ?? freeId(given.ID, 'Binding Rule: ID', isTaken, env.random);
   const rule = { ID, Description, AuthMethod: method.Name, Selector, BindType, BindName };

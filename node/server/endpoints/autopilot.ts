@@ -17,7 +17,6 @@ const NOT_STORED: AutopilotConfig = { ...DEFAULT_AUTOPILOT, CreateIndex: 0, Modi
 /** Returns false if `ifModifyIndex` is given and does not match. */
 export const setAutopilot = logCommand(
   'autopilot-set',
-  2,
   (change, { config, ifModifyIndex }: { config: AutopilotSettings; ifModifyIndex?: Uint64 }) =>
     setAutopilotConfig(change, config, ifModifyIndex),
 );

@@ -38,7 +38,6 @@ import { changesOf, filteredAndSorted, readFromTables, writeByCommand } from './
 
 const registered = logCommand(
   'register',
-  2,
   function* (
     change,
     { request, admitsMetaKeys }: { request: RegisterRequest; admitsMetaKeys?: true; nowMs: number },
@@ -51,7 +50,6 @@ const registered = logCommand(
 
 const deregistered = logCommand(
   'deregister',
-  2,
   function* (
     change,
     { request }: { request: Omit<DeregisterRequest, 'Datacenter'>; nowMs: number },
@@ -65,7 +63,6 @@ const deregistered = logCommand(
 
 const checksReported = logCommand(
   'report-checks',
-  5,
   (change, { report }: { report: CheckReport; nowMs: number }) => reportChecks(change, report),
   (tables, { report }) => isBulkReport(tables, report),
 );

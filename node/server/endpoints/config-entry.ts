@@ -31,14 +31,12 @@ import { aggregated, readFromTables, writeByCommand } from './define.ts';
 
 const setEntry = logCommand(
   'config-entry-set',
-  2,
   (change, { entry, ifModifyIndex }: { entry: ConfigEntryDefinition; ifModifyIndex?: Uint64 }) =>
     setConfigEntry(change, entry, ifModifyIndex),
 );
 
 const deleteEntry = logCommand(
   'config-entry-delete',
-  2,
   (change, { kind, name }: { kind: string; name: string }): true => {
     deleteConfigEntry(change, kind, name);
     return true;
@@ -51,7 +49,6 @@ const deleteEntry = logCommand(
  */
 const deleteUnchangedEntry = logCommand(
   'config-entry-delete-cas',
-  2,
   (change, { kind, name, ifModifyIndex }: { kind: string; name: string; ifModifyIndex: Uint64 }) =>
     deleteConfigEntry(change, kind, name, ifModifyIndex),
 );

@@ -19,7 +19,6 @@ import { readFromTables } from './define.ts';
 
 export const caCreated = logCommand(
   'authority-made',
-  2,
   (change, { authority }: { authority: CertificateAuthority }): true => {
     initializeCa(change, authority);
     return true;
@@ -28,18 +27,16 @@ export const caCreated = logCommand(
 
 export const caConfigured = logCommand(
   'authority-configured',
-  2,
   (change, { configuration }: { configuration: CaConfigurationUpdate }) => configureCa(change, configuration),
 );
 
 export const rootRotated = logCommand(
   'ca-root-rotated',
-  3,
   (change, { configuration, rotation }: { configuration: CaConfigurationUpdate; rotation: RootRotation }) =>
     rotateRoot(change, rotation) && configureCa(change, configuration),
 );
 
-export const rootsPruned = logCommand('ca-roots-pruned', 3, (change, { nowMs }: { nowMs: number }) =>
+export const rootsPruned = logCommand('ca-roots-pruned', (change, { nowMs }: { nowMs: number }) =>
   pruneRoots(change, nowMs),
 );
 

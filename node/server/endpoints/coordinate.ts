@@ -12,7 +12,6 @@ const DIMENSIONS = 8;
 /** Unknown nodes are dropped silently. */
 export const updated = logCommand(
   'coordinate-update',
-  2,
   (change, { updates }: { updates: readonly CoordinateUpdate[] }): true => {
     updateCoordinates(change, updates);
     return true;

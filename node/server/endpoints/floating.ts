@@ -13,12 +13,8 @@ import {
   type FloatingRegistration,
   type FloatingResults,
   NODE_RESERVED,
-  namesStatusCodes,
-  STATUS_CODES_LEVEL,
-  upgradeAgentText,
 } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
-import { TIMED_MAINTENANCE_LEVEL, TIMED_UNSUPPORTED } from '../../../shared/model/timed-maintenance.ts';
 import {
   catalogDefinitions,
   catalogHolders,
@@ -58,8 +54,6 @@ import {
   changeFloatingChecks,
   deregisterFloating,
   isOrphanOffer,
-  mergedParts,
-  nodeAfter,
   patchFloating,
   registerFloating,
   storeResults,
@@ -69,7 +63,7 @@ import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
 import { mayHost, withoutOtherTokens } from '../floating-hosts.ts';
 import type { HandlerContext } from '../handlers.ts';
-import { floatingAdmission, requireKeyLevel } from '../meta-key-admission.ts';
+import { floatingAdmission } from '../meta-key-admission.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
@@ -78,7 +72,6 @@ export const MAX_MOVES = 256;
 
 const registered = logCommand(
   'floating-register',
-  2,
   (change, { registration }: { registration: FloatingRegistration; nowMs: number }) =>
     // Earlier leaders logged a sidecar's extended keys, and left it to the state machine to refuse them.
     registerFloating(
@@ -88,18 +81,14 @@ const registered = logCommand(
 );
 const checksChanged = logCommand(
   'floating-checks',
-  2,
   (change, { wanted }: { wanted: FloatingCheckChange; nowMs: number }) =>
     changeFloatingChecks(change, wanted),
 );
-const patched = logCommand(
-  'floating-patch',
-  7,
-  (change, { update }: { update: ServiceUpdate; nowMs: number }) => patchFloating(change, update),
+const patched = logCommand('floating-patch', (change, { update }: { update: ServiceUpdate; nowMs: number }) =>
+  patchFloating(change, update),
 );
 const resultsReported = logCommand(
   'floating-results',
-  5,
   (change, reported: FloatingResults) => storeResults(change, reported),
   (tables, { node, results }) =>
     results.some(({ checkId: CheckID, serviceId: ServiceID, status }) =>
@@ -108,12 +97,10 @@ const resultsReported = logCommand(
 );
 const assigned = logCommand(
   'floating-assign',
-  2,
   (change, { moves }: { moves: readonly FloatingMove[]; nowMs: number }) => assignFloating(change, moves),
 );
 const deregistered = logCommand(
   'floating-deregister',
-  2,
   (change, { request }: { request: FloatingDeregistration; nowMs: number }) =>
     deregisterFloating(
       { ...change, mayBeAutomatic: request.generation !== 0 && !request.isRequested },
@@ -146,7 +133,6 @@ export const floatingHandlers = [
       if (args.parts.length === 0) throw refused('Must provide service');
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
       if (args.isClaim && isHeldElsewhere(tables, args)) throw refused(CLAIM_REFUSED.text);
-      requireCapableHost(tables, args, context);
       requireAdmittedKeys(tables, args, context);
       const node = hostEntry(tables, { ...args.node, Datacenter: args.node.Datacenter || datacenter });
       return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
@@ -155,15 +141,9 @@ export const floatingHandlers = [
   {
     ownershipKeys: ({ id, set }: FloatingCheckChange) => keysOf(id, set),
     redact: withoutOtherTokens,
-    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env, levelOf }) => {
-      // An earlier release's agent would keep the end when a later request removes it.
-      if (
-        wanted.maintenanceMs &&
-        (levelOf?.(wanted.node) ?? TIMED_MAINTENANCE_LEVEL) < TIMED_MAINTENANCE_LEVEL
-      )
-        throw badRequest(TIMED_UNSUPPORTED);
-      return checksChanged({ wanted, nowMs: env.clock.nowMs() });
-    }),
+    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }) =>
+      checksChanged({ wanted, nowMs: env.clock.nowMs() }),
+    ),
   },
   {
     ownershipKeys: ({ id }: ServiceUpdate) => keysOf(id, []),
@@ -174,8 +154,11 @@ export const floatingHandlers = [
         const service = floatingService(tables, update.id);
         const hasSidecar = tables.floating.get(nameKey(update.id))?.parts[1] !== undefined;
         if (service !== undefined)
-          requireValidUpdate(service, update, hasSidecar, (meta) =>
-            floatingAdmission(context, tables, { id: update.id, wanted: [meta], isCas: false }),
+          requireValidUpdate(
+            service,
+            update,
+            hasSidecar,
+            floatingAdmission(context, tables, { id: update.id, isCas: false }),
           );
         return patched({ update, nowMs: context.env.clock.nowMs() });
       },
@@ -209,29 +192,18 @@ export const floatingHandlers = [
   },
 ];
 
-/** @throws ConsulError 400 if the service would be on an agent that ignores the status codes of its new or retained checks */
-function requireCapableHost(tables: Tables, args: FloatingRegistration, { levelOf }: HandlerContext): void {
-  // A new service goes to the agent that has decoded it.
-  const before = tables.floating.get(nameKey(args.parts[0]?.service.ID ?? ''));
-  if (before === undefined || !namesStatusCodes([...before.parts, ...args.parts])) return;
-  const isCapable = (levelOf?.(nodeAfter(tables, args, before)) ?? 0) >= STATUS_CODES_LEVEL;
-  if (!isCapable && namesStatusCodes(mergedParts(tables, before, args.parts, args)))
-    throw badRequest(upgradeAgentText('PassingStatusCodes'));
-}
-
 /** An orphan's keys were admitted by the cluster that it has lost. @throws ConsulError */
 function requireAdmittedKeys(tables: Tables, args: FloatingRegistration, context: HandlerContext): void {
   const wanted = args.parts
     .map(({ service }) => service.Meta)
     .filter((meta) => extendedKeys(meta).length > 0);
   if (wanted.length === 0) return;
-  const request = { id: args.parts[0]?.service.ID ?? '', wanted, isCas: args.cas !== undefined };
+  const request = { id: args.parts[0]?.service.ID ?? '', isCas: args.cas !== undefined };
   const admits = isOrphanOffer(args) ? ANY_KEY : floatingAdmission(context, tables, request);
   for (const meta of wanted) {
     const problem = instanceMetaProblem(meta, admits);
     if (problem !== undefined) throw badRequest(`Invalid Service Meta: ${problem}`);
   }
-  requireKeyLevel(context, tables);
 }
 
 /** Checked before the command is logged, so that a refusal leaves the idempotency key unused. */

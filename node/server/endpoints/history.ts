@@ -11,7 +11,6 @@ import { aggregated, readFromTables } from './define.ts';
 /** Records a new leader and sets the history's size limit. */
 export const leaderRecorded = logCommand(
   'leader',
-  2,
   (change, { node, historyBytes }: { node: string; historyBytes: number }): true => {
     recordLeader(change, node, historyBytes);
     return true;
@@ -21,7 +20,6 @@ export const leaderRecorded = logCommand(
 /** Records something that the leader has observed about a node. */
 export const nodeNoted = logCommand(
   'node-note',
-  4,
   (change, { node, detail }: { node: string; detail: string }): true => {
     record(change, 'node', 'changed', { Node: node, Detail: detail });
     change.watches.touch(topic.nodes);

@@ -45,19 +45,17 @@ interface KeySelection {
 
 const enable = logCommand(
   'kv-versioning-enable',
-  3,
   (change, { prefix, maxBytes }: { prefix: string; maxBytes: number }) =>
     enableVersioning(change, prefix, maxBytes),
   (tables, { prefix, maxBytes }) => (tables.kvVersioning.get(byteText(prefix))?.Bytes ?? 0) > maxBytes,
 );
 
-const disable = logCommand('kv-versioning-disable', 3, (change, { prefix }: { prefix: string }) =>
+const disable = logCommand('kv-versioning-disable', (change, { prefix }: { prefix: string }) =>
   disableVersioning(change, prefix),
 );
 
 const purge = logCommand(
   'kv-versions-purge',
-  3,
   function* (change, keys: KeySelection) {
     return (yield* purgeKeys(change, rangeOf(keys))) + (yield* purgeVersions(change, rangeOf(keys)));
   },
@@ -68,7 +66,6 @@ const purge = logCommand(
 
 const rollback = logCommand(
   'kv-rollback',
-  3,
   (
     change,
     { key, version, cas }: { key: string; version: number; cas: number | null },

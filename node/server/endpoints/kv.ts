@@ -24,7 +24,6 @@ type KvFields = Pick<KvApplyArgs, 'verb' | 'key'> & Partial<KvApplyArgs> & { rea
 
 const kv = logCommand(
   'kv',
-  2,
   (change, fields: KvFields) => prefixed('raft apply failed: ', () => applyKv(change, fields)),
   (tables, { verb, key }) => verb === 'delete-tree' && isLongTreeDelete(tables, key),
 );

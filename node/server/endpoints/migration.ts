@@ -24,7 +24,7 @@ import { readFromTables, writeByCommand } from './define.ts';
 const MAX_HOMES = 256;
 const MAX_ITEMS = 1024;
 
-const update = logCommand('migration-update', 4, applyUpdate);
+const update = logCommand('migration-update', applyUpdate);
 
 export const migrationHandlers = [
   readFromTables(migrationGet, (tables) => resultFrom(['migration'], [topic.migration], migrationOf(tables))),

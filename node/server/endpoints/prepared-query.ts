@@ -1,6 +1,6 @@
 /** `PreparedQuery.*`. */
 
-import { type AdmitsKey, ANY_KEY, extendedKeys, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
+import { type AdmitsKey, ANY_KEY, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
 import { metadataProblem } from '../../../shared/catalog/metadata.ts';
 import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
 import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
@@ -31,7 +31,7 @@ import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import { type Command, logCommand } from '../commands/commands.ts';
 import type { HandlerContext } from '../handlers.ts';
-import { requireKeyLevel, undoableMeta } from '../meta-key-admission.ts';
+import { undoableMeta } from '../meta-key-admission.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId } from './free-id.ts';
 
@@ -43,7 +43,6 @@ const NOT_NEAR = { near: '', agentNode: '', sourceAddress: '' };
 
 const querySet = logCommand(
   'query-set',
-  2,
   (change, { query, cas }: { query: PreparedQueryDefinition; cas?: number }) => {
     if (cas !== undefined && findQuery(change.tables, query.ID)?.ModifyIndex !== cas)
       throw new Refusal(INDEX_IS_STALE);
@@ -51,7 +50,7 @@ const querySet = logCommand(
     return query.ID;
   },
 );
-const queryDeleted = logCommand('query-delete', 2, (change, { id }: { id: string }) => {
+const queryDeleted = logCommand('query-delete', (change, { id }: { id: string }) => {
   deleteQuery(change, id);
   return id;
 });
@@ -105,7 +104,6 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
   const earlier = keepsId || cas !== undefined ? undoableMeta(tables, 'query', query.ID.toLowerCase()) : [];
   const problem = problemOf(query, context.extendedMetaKeys ? ANY_KEY : keysHeldBy(present, ...earlier));
   if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`);
-  if (extendedKeys(query.Service.ServiceMeta).length > 0) requireKeyLevel(context, tables);
   // Apply checks this again. Checking here keeps requests that need no permission from growing the log.
   const ofSession = sessionProblem(tables, query.Session);
   if (ofSession !== undefined) throw refused(`raft apply failed: ${ofSession}`);

@@ -18,7 +18,6 @@ import {
 } from '../../rpc/endpoints.ts';
 import { CRITICAL, PASSING, SERF_HEALTH, updateSessionChecks } from '../../state/catalog/checks.ts';
 import { type Change, prefixed } from '../../state/change.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { compoundKey, nameKey } from '../../state/collections/byte-text.ts';
 import type { SessionOwner } from '../../state/records.ts';
 import { sessionOwner } from '../../state/sessions/session-owners.ts';
@@ -45,7 +44,6 @@ const MAX_TTL_MS = 24 * 3600_000;
 
 const sessionCreated = logCommand(
   'session-create',
-  2,
   (change, { session }: { session: NewSession; nowMs?: number }) => {
     return startSession(change, session);
   },
@@ -57,7 +55,6 @@ const sessionCreated = logCommand(
  */
 const clusterSessionCreated = logCommand(
   'cluster-session-create',
-  2,
   (change, { session }: { session: NewSession }) => {
     return startSession(change, session);
   },
@@ -65,7 +62,6 @@ const clusterSessionCreated = logCommand(
 
 const ownedSessionCreated = logCommand(
   'owned-session-create',
-  3,
   (change, { session }: { session: NewSession }) => {
     const owner = change.by === '' ? undefined : sessionOwner(change.tables, change.by);
     return startSession(change, session, owner);
@@ -74,7 +70,6 @@ const ownedSessionCreated = logCommand(
 
 export const sessionEnded = logCommand(
   'session-destroy',
-  2,
   function* (change, { id }: { id: string; nowMs: number }): Steps<true> {
     const session = change.tables.sessions.get(id.toLowerCase());
     yield* invalidateSession(change, id);
@@ -99,7 +94,7 @@ export const sessionHandlers = [
         context,
         tables,
       );
-      if (Floating === true && clusterLevel(tables) >= 3) return ownedSessionCreated({ session });
+      if (Floating === true) return ownedSessionCreated({ session });
       return session.Node === CLUSTER ? clusterSessionCreated({ session }) : sessionCreated({ session });
     },
   ),

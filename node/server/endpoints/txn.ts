@@ -26,7 +26,6 @@ import { readFromTables, writeByCommand } from './define.ts';
 
 const transaction = logCommand(
   'txn',
-  2,
   (change, { ops, admitsMetaKeys }: { ops: readonly TxnOp[]; admitsMetaKeys?: true; nowMs: number }) =>
     applyTransaction({ ...change, admitsMetaKeys }, ops),
   (tables, { ops }) => isBulkTransaction(tables, ops),

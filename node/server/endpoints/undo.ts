@@ -9,11 +9,10 @@ import { readFromTables } from './define.ts';
 
 export const undoConfigured = logCommand(
   'undo-configure',
-  6,
   (change, { settings }: { settings: UndoSettings | null }) => configureUndo(change, settings),
 );
 
-export const undoDropped = logCommand('undo-drop', 6, (change, { ids }: { ids: readonly RevisionId[] }) =>
+export const undoDropped = logCommand('undo-drop', (change, { ids }: { ids: readonly RevisionId[] }) =>
   dropValues(change, ids),
 );
 

@@ -10,10 +10,8 @@ const ID_BYTES = 8;
 
 export const opened = storeCommand(
   'write-session-open',
-  2,
   (store, { id, by = '', nowMs }: Stamp & { id: string; nowMs: number }, index) => {
     store.change(index, nowMs, ({ tables }) => openWriteSession(tables, id, by, index, nowMs), by);
-    store.writeAuthors.opened(id, by);
     return id;
   },
 );

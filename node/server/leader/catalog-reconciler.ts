@@ -19,7 +19,6 @@ import {
   txnApply,
 } from '../../rpc/endpoints.ts';
 import { type ServerMember, serverMember } from '../../rpc/server-members.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import type { DrainResult, Failover } from './floating/failover.ts';
@@ -198,7 +197,7 @@ export class CatalogReconciler {
       () => this.#floating.clear(name),
       async (isCleared) => {
         const all = { Datacenter: this.#options.datacenter, Node: name, ServiceID: '', CheckID: '' };
-        const IsRequested = reason === 'left' && clusterLevel(this.#options.tables()) >= 7;
+        const IsRequested = reason === 'left';
         await this.#options.state.write(catalogDeregister, {
           ...all,
           KeepFloating: isCleared,

@@ -3,14 +3,12 @@
 import type { ClusterIdentity } from '../../../shared/cluster-identity.ts';
 import { logRetried } from '../../../shared/failure-log.ts';
 import { clusterIdentity, storeIdentity } from '../../state/cluster/cluster-identity.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { topic } from '../../state/topics.ts';
 import { logCommand } from '../commands/commands.ts';
 import type { LeaderContext } from './leader-context.ts';
 
 export const identified = logCommand(
   'cluster-identity',
-  6,
   ({ tables, watches }, { identity }: { identity: ClusterIdentity }) => {
     storeIdentity(tables, identity);
     watches.touch(topic.identity);
@@ -19,7 +17,7 @@ export const identified = logCommand(
 
 /** Proposes nothing if the state is current. Never rejects. */
 export async function commitIdentity({ cluster, env, log, propose, tables }: LeaderContext): Promise<void> {
-  if (cluster === undefined || clusterLevel(tables()) < identified.level) return;
+  if (cluster === undefined) return;
   const [stored, own] = [clusterIdentity(tables()), cluster.raftIdentity];
   if (stored !== undefined && stored.recoveries >= (own?.recoveries ?? 0)) return;
   const identity = own ?? {

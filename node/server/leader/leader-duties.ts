@@ -5,6 +5,7 @@ import { logRetried } from '../../../shared/failure-log.ts';
 import type { AclToken, AclTokenRequest, ReplicationStatus } from '../../../shared/model/acl.ts';
 import type { ServerHealthReport } from '../../../shared/model/autopilot.ts';
 import type { Session } from '../../../shared/model/session.ts';
+import { MIN_PEER_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { aclTokenSet } from '../../rpc/acl-endpoints.ts';
 import {
   catalogDeregister,
@@ -22,6 +23,7 @@ import {
   sessionList,
   txnApply,
 } from '../../rpc/endpoints.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Leadership } from '../leadership.ts';
 import type { ReplicaAccess } from '../replicas/replicas.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
@@ -44,8 +46,8 @@ import { TokenReaper } from './token-reaper.ts';
 import { TombstoneReaper } from './tombstone-reaper.ts';
 import { UndoRetention } from './undo-retention.ts';
 
-const BARRIER_RETRY_MS = 500;
-/** An upgraded cluster gets its identity when its protocol level rises. */
+const RETRY_MS = 500;
+/** Repeats a commit of the identity that has failed. */
 const IDENTITY_CHECK_MS = 1000;
 /** Agents compare with a follower's state, which may be this old. */
 const RESYNC_DELAY_MS = 2000;
@@ -117,7 +119,9 @@ export class LeaderDuties {
   /** Starts the tasks once all previously committed entries are applied. */
   async start(): Promise<void> {
     this.#options.log.info('cluster leadership acquired');
-    if (!(await this.#passBarrier())) return;
+    await this.#passBarrier();
+    await this.#raiseLevel();
+    if (this.#isStopped) return;
     this.#startSessions();
     this.#tombstones.start();
     this.#tokens.start();
@@ -125,7 +129,6 @@ export class LeaderDuties {
     this.#replicas.start();
     this.#health.start();
     this.#deadServers.start();
-    await this.#membership.raiseLevel();
     await Promise.all([this.#undo.start(), initializeAcls(this.#options)]);
     // Clients and gateways follow a new cluster once it has an identity, and their tokens must exist by then.
     await commitIdentity(this.#options);
@@ -240,7 +243,7 @@ export class LeaderDuties {
     return this.#sessions.size;
   }
 
-  async #passBarrier(): Promise<boolean> {
+  async #passBarrier(): Promise<void> {
     const { env, log, raft } = this.#options;
     while (!this.#isStopped) {
       try {
@@ -251,10 +254,19 @@ export class LeaderDuties {
       } catch (error) {
         if (this.#isStopped) break;
         logRetried(log, 'failed to wait for barrier', error);
-        await sleep(env.clock, BARRIER_RETRY_MS);
+        await sleep(env.clock, RETRY_MS);
       }
     }
-    return !this.#isStopped;
+  }
+
+  /** Comes before every other entry of the term, so that no task needs a fallback for a state below the floor. */
+  async #raiseLevel(): Promise<void> {
+    const { env, tables } = this.#options;
+    while (!this.#isStopped) {
+      await this.#membership.raiseLevel();
+      if (clusterLevel(tables()) >= MIN_PEER_LEVEL) return;
+      await sleep(env.clock, RETRY_MS);
+    }
   }
 
   #startSessions(): void {

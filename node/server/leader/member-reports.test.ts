@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { fromStatus, fromWarning, toWarnings } from '../../../shared/members/released-reports.ts';
 import { MemberReport } from '../../../shared/model/member-report.ts';
 import { TRUSTED } from '../../acl/caller.ts';
 import { readJson } from '../../lib/go-json.ts';
@@ -71,14 +70,6 @@ test('a flood of one condition is bounded, and evicts no other', async () => {
   const listed = await listAfter(0);
   expect(listed).toContain('g certificate-ended');
   expect(listed.length).toBeLessThan(500);
-});
-
-test('the status of a 0.6.0 gateway keeps its warnings, and its doctor gets only released kinds', async () => {
-  const { reports } = leader();
-  const warning = { Kind: 'certificate-ends', Gateway: 'g' };
-  await reports.receive('gateway', fromWarning(warning));
-  await reports.receive('gateway', fromStatus({ Name: 'g', IsStopped: false }));
-  expect(toWarnings([...reports.conditions(), { Kind: 'new', Gateway: 'g' }])).toEqual([warning]);
 });
 
 test("a report without lookups closes only the gap in callers, and a gateway's processes have one clock", async () => {

@@ -5,7 +5,6 @@ import { messageOf } from '../../../shared/errors.ts';
 import { quorumOf } from '../../raft/core/configuration.ts';
 import type { NodeId, RaftPeer } from '../../raft/types.ts';
 import type { ReplicaReport } from '../../rpc/replica-report.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { checkpointCompared, checkpointTaken, type Verdict } from '../replicas/checkpoints.ts';
 import type { ReplicaAccess } from '../replicas/replicas.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -46,9 +45,9 @@ export class ReplicaMonitor {
   }
 
   async #check(): Promise<void> {
-    const { log, raft, tables } = this.#options;
+    const { log, raft } = this.#options;
     const { peers } = raft.status();
-    if (peers.length < 2 || clusterLevel(tables()) < checkpointTaken.level) return;
+    if (peers.length < 2) return;
     for (const id of this.#reports.keys())
       if (!peers.some((peer) => peer.id === id)) this.#reports.delete(id);
     try {

@@ -7,7 +7,6 @@
 
 import type { AclToken } from '../../../shared/model/acl.ts';
 import { clusterIdentity } from '../../state/cluster/cluster-identity.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { ALL } from '../../state/collections/ordered-map.ts';
 import { LATEST_MS } from '../access/token-fields.ts';
 import { TOLERANCE_MS } from '../clock-guard.ts';
@@ -95,10 +94,10 @@ export class TokenDateCorrector {
 
   /** Also forgets the tokens that can need no correction. @returns by creation index */
   #due(): Map<number, Shift> {
-    const { clockGuard, doubtfulTokens, env, tables } = this.#context;
+    const { clockGuard, doubtfulTokens, env } = this.#context;
     const due = new Map<number, Shift>();
     const [originMs, nowMs] = [clockGuard.quorumOriginMs(), env.clock.monotonicMs()];
-    if (originMs === undefined || clusterLevel(tables()) < tokensRedated.level) return due;
+    if (originMs === undefined) return due;
     for (const token of doubtfulTokens.values()) {
       const [ownMs, ageMs] = [token.createdMs - token.atMs, nowMs - token.atMs];
       if (this.#awaitingVoters.delete(token) && ageMs <= TOLERANCE_MS) token.lagsMs = this.#lagsOf(ownMs);

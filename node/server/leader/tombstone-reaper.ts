@@ -14,7 +14,6 @@ const KEEP_MS = 15 * 60_000;
 /** Removes tombstones up to and including an index, and expired lock delays. */
 export const tombstonesReaped = logCommand(
   'tombstone-reap',
-  2,
   (change, { upToIndex }: { upToIndex: number; nowMs: number }): true => {
     reapTombstones(change, upToIndex);
     return true;

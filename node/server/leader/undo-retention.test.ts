@@ -89,24 +89,19 @@ async function setUp(settings = {}, harness = new Harness().raiseLevel()) {
   };
 }
 
-test('without undo_window, or beside an older server, nothing is logged or kept', async () => {
-  for (const { harness, clock, kv, plan } of [
-    await setUp({ undoWindowMs: 0 }),
-    await setUp({}, new Harness()),
-  ]) {
-    kv('set', 'a', 'secret');
-    kv('delete', 'a');
-    await clock.advanceAsync(3000);
-    expect(plan()).toEqual([]);
-    expect(Buffer.concat(harness.log).includes('undo')).toBe(false);
-  }
+test('without undo_window, nothing is logged or kept', async () => {
+  const { harness, clock, kv, plan } = await setUp({ undoWindowMs: 0 });
+  kv('set', 'a', 'secret');
+  kv('delete', 'a');
+  await clock.advanceAsync(3000);
+  expect(plan()).toEqual([]);
+  expect(Buffer.concat(harness.log).includes('undo')).toBe(false);
 });
 
-test('an upgraded cluster starts keeping values, and says since when', async () => {
-  const { harness, clock, kv, plan, status } = await setUp({}, new Harness());
-  kv('set', 'a', '1');
-  harness.raiseLevel();
-  await clock.advanceAsync(1000);
+test('a cluster that gets the setting later starts keeping values, and says since when', async () => {
+  const before = new Harness().raiseLevel();
+  before.write(kvApply, kvWrite('set', 'a', '1'));
+  const { clock, kv, plan, status } = await setUp({}, before);
   kv('delete', 'a');
   expect(plan()).toEqual(['a restorable 1']);
   expect(status().IncompleteUntil).toBe(new Date(clock.nowMs()).toISOString());

@@ -6,7 +6,6 @@
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { logRetried } from '../../../shared/failure-log.ts';
 import { type Steps, sorted } from '../../lib/steps.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { isSameData } from '../../state/collections/interning.ts';
 import { ALL, type MapSnapshot } from '../../state/collections/ordered-map.ts';
 import { type Revision, writtenIndex } from '../../state/undo/records.ts';
@@ -60,7 +59,7 @@ export class UndoRetention {
     const { log, propose, tables, undoBytes, undoExclude, undoWindowMs } = this.#context;
     const stored = undoState(tables());
     const isEnabled = undoWindowMs > 0;
-    if (clusterLevel(tables()) < undoConfigured.level || (!isEnabled && stored === undefined)) return;
+    if (!isEnabled && stored === undefined) return;
     // One server without the setting must not erase everything by winning an election.
     const settings =
       isEnabled || stored === undefined

@@ -65,7 +65,3 @@ test.each([
   harness.raiseLevel();
   expect(() => bind(type, name, variable)).toThrow(message);
 });
-
-test.each(['policy', 'templated-policy'])('the bind type %s needs protocol level 3', (type) => {
-  expect(() => bind(type, 'builtin/dns')).toThrow('Upgrade required');
-});

@@ -9,8 +9,6 @@ import { UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
-import { upgradeRequired } from '../../rpc/call-level.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import { expirationOf, tokenOf } from '../access/token-fields.ts';
@@ -82,8 +80,6 @@ export function storedMethod(
   if (existing !== undefined && Type !== existing.Type)
     throw refused('the Type field of an Auth Method is immutable');
   if (!TYPES.includes(Type)) throw unknownType();
-  if (Type === 'oidc' && clusterLevel(tables()) < 4)
-    throw upgradeRequired('the auth method type oidc', 4, []);
   if (ttlNs !== 0 && ttlNs < MIN_TTL_NS)
     throw refused(
       `MaxTokenTTL ${formatDurationNs(ttlNs)} cannot be less than ${formatDurationNs(MIN_TTL_NS)}`,

@@ -1,13 +1,10 @@
 /** The parts of the `oidc` auth method that need no provider. `test/acceptance/security/oidc.test.ts` runs whole logins. */
 
 import { expect, test } from 'vitest';
-import { AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { AclFilter } from '../../acl/caller.ts';
-import { emptyJson } from '../../lib/go-json.ts';
 import { visibleMethod } from '../../rpc/visible.ts';
 import { Harness } from '../testing/harness.ts';
-import { storedMethod } from './logins.ts';
 import { OidcValidator } from './oidc.ts';
 import { isAllowedRedirect, readOidcConfig } from './oidc-config.ts';
 import { openState, sealState } from './oidc-state.ts';
@@ -76,16 +73,6 @@ test('a state opens only unchanged, for its method and secret, and for ten minut
   expect(() => validator.pendingLogin({ ...callback, state: sealed(env.clock.nowMs()).state })).toThrow(
     'Expired',
   );
-});
-
-test('the method needs protocol level 4', () => {
-  const harness = new Harness();
-  const options = { datacenter: 'dc1', primaryDatacenter: 'dc1', tables: () => harness.store.tables };
-  const store = () =>
-    storedMethod({ ...emptyJson(AuthMethodRequest), Name: 'sso', Type: 'oidc', Config }, options);
-  expect(store).toThrow('the auth method type oidc needs Proconsul 0.4.0');
-  harness.raiseLevel();
-  expect(store().Type).toBe('oidc');
 });
 
 test.each(['OIDCClientSecret', 'oidcclientsecret', 'oidc_client_secret', 'OIDC.Client.Secret'])(

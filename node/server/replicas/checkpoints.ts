@@ -18,8 +18,8 @@ export interface Verdict {
 }
 
 /** Neither command changes the state. Another release ignores the checkpoint, because it may encode rows differently. */
-export const checkpointTaken = storeCommand<{ release: string }, true>('checkpoint', 6, () => true);
-export const checkpointCompared = storeCommand<Verdict, true>('checkpoint-verdict', 6, () => true);
+export const checkpointTaken = storeCommand<{ release: string }, true>('checkpoint', () => true);
+export const checkpointCompared = storeCommand<Verdict, true>('checkpoint-verdict', () => true);
 
 const SLICE_MS = 2;
 

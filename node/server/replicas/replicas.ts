@@ -8,7 +8,6 @@ import { statusReplica } from '../../rpc/endpoints.ts';
 import { requestOf } from '../../rpc/messages.ts';
 import type { ReplicaReport } from '../../rpc/replica-report.ts';
 import { VERSION_TAG } from '../../rpc/server-members.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { ClockGuard } from '../clock-guard.ts';
 import { DoubtfulTokens } from '../doubtful-tokens.ts';
@@ -80,7 +79,6 @@ export function createReplicas(
     metrics.gauge(UNDECIDED).set(Number(checkpoints.isUndecided && peers.length > 1));
   });
   const clockGuard = new ClockGuard(env.clock, log, () => {
-    if (clusterLevel(store.tables) < statusReplica.level) return [];
     const { peers } = raft().status();
     return peers.filter(({ id, isVoter }) => isVoter && id !== nodeId).map(({ id }) => id);
   });

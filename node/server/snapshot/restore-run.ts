@@ -53,11 +53,6 @@ export class RestoreRun {
     this.#options = options;
   }
 
-  /** @throws ConsulError while a server would ignore the option */
-  requireExact(): void {
-    this.#options.levels.require(8, 'an exact restore');
-  }
-
   /**
    * Rejects with a `ConsulError` if the archive is invalid, leaving the state unchanged.
    *
@@ -167,12 +162,11 @@ class PieceUpload {
   ): Promise<Restored> {
     if (this.#heldBytes > 0 || !this.hasStarted) await this.#flush();
     await this.#inFlight;
-    const tokens = this.#levels.level >= 8 && { initialSecrets };
     const fields = {
       id: this.id,
       pieces: this.#sequence,
       snapshotIndex,
-      ...tokens,
+      initialSecrets,
       ...(isExact && { isExact }),
     };
     // The command fixes the type of its result.

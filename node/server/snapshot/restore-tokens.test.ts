@@ -128,8 +128,3 @@ test('an expired token is neither carried nor reported', async () => {
   expect(await b.restore(await cluster('a'))).toEqual([]);
   expect(b.policies()).toEqual(WITHOUT_DISCOVERY);
 });
-
-test('beside an older server, the restore only reports the steps', async () => {
-  const b = await cluster('b', { level: 7 });
-  expect(await b.restore(await cluster('a', { level: 7 }))).toEqual(['agent', 'gateway', 'discovery']);
-});

@@ -141,7 +141,6 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     const { leadership, restoreRun } = this.#options;
     if (!leadership.isReady) throw notLeader();
     await this.#authorize(request);
-    if (request.isExact) restoreRun.requireExact();
     return { take: (archive) => restoreRun.restore(archive, request.isExact), abandon: () => {} };
   }
 }

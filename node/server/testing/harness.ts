@@ -50,7 +50,7 @@ export class Harness {
     this.context = { env: this.env, clockGuard, datacenter: 'dc1', nodeName: 'n1', sessionTtlMinMs: 10_000 };
   }
 
-  /** A harness starts at the base level, like a cluster that still has a 0.2.0 server. */
+  /** A harness starts at the base level, like the log of an old data directory. */
   raiseLevel(): this {
     this.apply(levelRaised({ level: SUPPORTED_LEVEL }));
     return this;

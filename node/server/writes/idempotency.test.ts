@@ -40,7 +40,7 @@ import {
 const NOW = 1_600_000_000_000;
 
 /** These tests vary the command under one digest; `key-binding.test.ts` covers the binding. */
-const requestOf = (id: RequestId) => ({ id, name: '', args: {}, digest: 'digest', logs: [] });
+const requestOf = (id: RequestId) => ({ id, name: '', args: {}, digest: 'digest' });
 
 const onceCommand = (command: Command, id: RequestId, nowMs: number): Command => ({
   ...command,
@@ -68,12 +68,7 @@ function open(harness: Harness): string {
  * @throws ConsulError
  */
 function once(harness: Harness, id: RequestId, command: Command, nowMs = NOW): unknown {
-  return checkApplied(
-    harness.store,
-    requestOf(id),
-    undefined,
-    harness.apply(onceCommand(command, id, nowMs)),
-  );
+  return checkApplied(harness.store, requestOf(id), harness.apply(onceCommand(command, id, nowMs)));
 }
 
 function refusalOf(act: () => unknown): string {
@@ -317,7 +312,7 @@ test.each([1, 2, 3, 4, 5, 6])(
 test('an ID makes a log entry longer by less than 64 bytes', () => {
   const id = { session: 'a'.repeat(16), sequence: 1, settledBelow: 1 };
   const request = { ...requestOf(id), digest: requestDigest('', '', {}) };
-  const once = onceField(new Harness(1).raiseLevel().store, request, undefined, NOW);
+  const once = onceField(request, undefined, NOW);
   expect(encodeCommand({ ...set('k'), once }).length - encodeCommand(set('k')).length).toBeLessThan(64);
 });
 

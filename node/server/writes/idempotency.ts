@@ -2,8 +2,8 @@
  * Idempotent writes: a command with a request ID is applied once, however often it is logged, and its result is
  * returned only to the request that caused it.
  *
- * From protocol level 4, the command carries a digest of the request's token, endpoint and arguments. Below that, the
- * leader relies on `WriteAuthors`, and returns no result whose author it does not know.
+ * The command carries a digest of the request's token, endpoint and arguments. Entries from below protocol level 4 have
+ * none, so their results are returned to nobody.
  */
 
 import { hash } from 'node:crypto';
@@ -19,7 +19,6 @@ import {
 } from '../../../shared/http/request-id.ts';
 import type { Caller } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import type { StoredWriteResult } from '../../state/records.ts';
 import type { Store } from '../../state/store.ts';
 import {
@@ -34,7 +33,7 @@ import {
 import type { Command, Stamp } from '../commands/commands.ts';
 import { boundArguments, mayBeFiltered, replayedResult, storedPart } from './replay-rules.ts';
 
-/** The request ID as stored in a command, with the proposer's clock. The optional fields need protocol level 4. */
+/** The request ID as stored in a command, with the proposer's clock. Entries from below protocol level 4 lack the optional fields. */
 export type OnceField = readonly [
   session: string,
   sequence: number,
@@ -50,8 +49,6 @@ export interface KeyedRequest {
   readonly name: string;
   readonly args: unknown;
   readonly digest: string;
-  /** The log commands that the endpoint may propose. */
-  readonly logs: readonly { readonly type: string }[];
 }
 
 /** The result of `apply` for a command that was skipped. Plain data. */
@@ -93,9 +90,9 @@ export function storedResultOf(
   const write = { ...request.id, by: caller?.accessor ?? '' };
   const lookup = lookUpWrite(store.tables, write);
   if (lookup.kind === 'new') return undefined;
-  if (lookup.kind === 'known' && isRetry(store, request, write.by, lookup.stored) === false)
+  if (lookup.kind === 'known' && isRetry(request, lookup.stored) === false)
     requireSession(store, request, caller);
-  return { applied: replayed(store, request, write.by, lookup) };
+  return { applied: replayed(store, request, lookup) };
 }
 
 /**
@@ -104,7 +101,7 @@ export function storedResultOf(
  * @throws ConsulError 409 if the session is another token's
  */
 export function requireSession(store: Store, { id }: KeyedRequest, caller: Caller | undefined): void {
-  if (!acceptsWrite(store.tables, store.writeAuthors, { ...id, by: caller?.accessor ?? '' }))
+  if (!acceptsWrite(store.tables, { ...id, by: caller?.accessor ?? '' }))
     throw conflict(UNKNOWN_WRITE_SESSION);
 }
 
@@ -115,18 +112,13 @@ export function hasSucceeded({ tables }: Store, request: KeyedRequest): boolean 
   );
 }
 
-/** Builds the field for a proposal. Below level 4, the digest stays on this server. */
+/** Builds the field for a proposal. */
 export function onceField(
-  store: Store,
   { id, name, args, digest }: KeyedRequest,
   caller: Caller | undefined,
   nowMs: number,
 ): OnceField {
   const { session, sequence, settledBelow } = id;
-  if (clusterLevel(store.tables) < 4) {
-    store.writeAuthors.proposed(id, digest);
-    return [session, sequence, settledBelow, nowMs];
-  }
   const keepsResult = caller === undefined || !mayBeFiltered(name, args, caller.authorizer);
   return [session, sequence, settledBelow, nowMs, digest, keepsResult];
 }
@@ -136,13 +128,8 @@ export function onceField(
  *
  * @throws ConsulError 409
  */
-export function checkApplied(
-  store: Store,
-  request: KeyedRequest,
-  caller: Caller | undefined,
-  applied: unknown,
-): unknown {
-  return isSkipped(applied) ? replayed(store, request, caller?.accessor ?? '', applied.notAgain) : applied;
+export function checkApplied(store: Store, request: KeyedRequest, applied: unknown): unknown {
+  return isSkipped(applied) ? replayed(store, request, applied.notAgain) : applied;
 }
 
 /**
@@ -164,9 +151,8 @@ export function* applyOnce(
   if (lookup.kind !== 'new') return { notAgain: lookup } satisfies SkippedWrite;
   const applied = yield* apply();
   if (digest === undefined) {
-    // Older servers store the whole result, and replicas must be identical.
+    // An old entry must replay as it was first applied, which stored the whole result.
     recordWrite(store.tables, write, packResult(applied), index, nowMs);
-    store.writeAuthors.applied(write, { by: write.by, commandType: command.type });
     return applied;
   }
   const { result, bytes } = keepsResult ? packResult(storedPart(command.type, applied)) : NO_RESULT;
@@ -175,33 +161,19 @@ export function* applyOnce(
 }
 
 /** @throws ConsulError 409 */
-function replayed(
-  store: Store,
-  request: KeyedRequest,
-  by: string,
-  lookup: SkippedWrite['notAgain'],
-): unknown {
+function replayed(store: Store, request: KeyedRequest, lookup: SkippedWrite['notAgain']): unknown {
   if (lookup.kind === 'unknown-session') throw conflict(UNKNOWN_WRITE_SESSION);
   if (lookup.kind === 'forgotten') throw conflict(EXPIRED_REQUEST_ID);
-  const isSame = isRetry(store, request, by, lookup.stored);
+  const isSame = isRetry(request, lookup.stored);
   if (isSame === false) throw conflict(REQUEST_ID_MISMATCH);
   const { result } = lookup.stored;
   if (isSame === undefined || result === undefined) throw conflict(RESULT_NOT_STORED);
   return replayedResult(request.name, request.args, unpackResult(result), store.tables);
 }
 
-/** @returns undefined if this server does not know who made the stored write */
-function isRetry(
-  { writeAuthors }: Store,
-  request: KeyedRequest,
-  by: string,
-  stored: StoredWriteResult,
-): boolean | undefined {
-  if (stored.digest !== undefined) return stored.digest === request.digest;
-  const author = writeAuthors.authorOf(request.id);
-  if (author === undefined) return undefined;
-  const isSameCommand = author.by === by && request.logs.some(({ type }) => type === author.commandType);
-  return isSameCommand && (author.digest ?? request.digest) === request.digest;
+/** @returns undefined if the stored write has no digest. It may be this request, which must then not be sent again. */
+function isRetry(request: KeyedRequest, { digest }: StoredWriteResult): boolean | undefined {
+  return digest === undefined ? undefined : digest === request.digest;
 }
 
 function isSkipped(applied: unknown): applied is SkippedWrite {

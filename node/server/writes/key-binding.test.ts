@@ -42,17 +42,17 @@ function sessionOf(harness, authorizer = TRUSTED.authorizer, owner = 'owner') {
     (accessor, key, args = kvWrite('set', 'k'), { name } = kvApply) => {
       const handler = WRITE_HANDLERS.find(({ endpoint }) => endpoint.name === name);
       const digest = requestDigest(accessor, name, args);
-      const request = { id: requestIdOf(`${session}.${key}`), name, args, digest, logs: handler.logs };
+      const request = { id: requestIdOf(`${session}.${key}`), name, args, digest };
       const caller = { accessor, authorizer };
       const known = isChecked && storedResultOf(store, request, caller);
       if (known) return known.applied;
       if (isChecked) requireSession(store, request, caller);
       harness.by = accessor;
       const command = handler.command(args, harness.context, store.tables);
-      const applied = harness.apply({ ...command, once: onceField(store, request, caller, 0) });
-      return checkApplied(store, request, caller, applied);
+      const applied = harness.apply({ ...command, once: onceField(request, caller, 0) });
+      return checkApplied(store, request, applied);
     };
-  return { write: attempt(true), propose: attempt(false) };
+  return { session, write: attempt(true), propose: attempt(false) };
 }
 
 const storedText = ({ store }) =>
@@ -67,12 +67,9 @@ const placement = (node, status = 'passing', Port = 80) => ({
   replaceChecks: false,
 });
 
-describe.each([
-  ['below level 4', () => new Harness()],
-  ['at level 4', () => new Harness().raiseLevel()],
-])('%s', (_, newHarness) => {
+describe('a session', () => {
   test.each(['write', 'propose'])('a key in a shared session is refused to other requests: %s', (how) => {
-    const session = sessionOf(newHarness());
+    const session = sessionOf(new Harness().raiseLevel());
     const send = session[how];
     const create = kvWrite('cas', 'k', '', { index: '0' });
     expect(session.write('a', '1.1', create)).toBe(true);
@@ -84,14 +81,14 @@ describe.each([
   });
 
   test('a session in which the owner wrote first does not exist for others', () => {
-    const { write } = sessionOf(newHarness());
+    const { write } = sessionOf(new Harness().raiseLevel());
     write('owner', '1.1');
     for (const key of ['1.1', '2.1', '9.9']) expect(() => write('b', key)).toThrow(UNKNOWN_WRITE_SESSION);
     expect(write('owner', '2.1', kvWrite('set', 'next'))).toBe(true);
   });
 
   test('a session opened without ACLs stays usable, and applies each key once, while leaders differ in ACLs', () => {
-    const harness = newHarness();
+    const harness = new Harness().raiseLevel();
     const { write, propose } = sessionOf(harness, TRUSTED.authorizer, '');
     write('', '1.1', kvWrite('set', 'before'));
     expect(write('anonymous', '2.2', kvWrite('set', 'after'))).toBe(true);
@@ -135,8 +132,8 @@ test('an oidc auth method is replayed without storing its client secret', () => 
   const { store } = harness;
   const method = { Name: 'sso', Type: 'oidc', Config: { OIDCClientSecret: 's3cret' } };
   const id = requestIdOf(`${harness.write(writeSessionOpen, {})}.1.1`);
-  const request = { id, name: aclAuthMethodSet.name, args: { method }, digest: 'd', logs: [] };
-  const once = onceField(store, request, undefined, 0);
+  const request = { id, name: aclAuthMethodSet.name, args: { method }, digest: 'd' };
+  const once = onceField(request, undefined, 0);
   const saved = harness.apply({ ...setObjects('acl-auth-methods', method), once });
   expect(saved).toMatchObject(method);
   expect(storedText(harness)).not.toContain('s3cret');
@@ -158,18 +155,25 @@ test('a transaction result is stored only if the caller may read all of it', () 
   expect(transact('3.1', txnKv('get-tree', 'own/'))).toEqual(first);
 });
 
-test('reaching level 4 drops the results that may hold tokens, and moves guests to a new session', () => {
+test('results from below level 4 lose their tokens and are never applied again, and their session closes', () => {
   const harness = new Harness();
-  const { write } = sessionOf(harness);
-  write('a', '1.1', placement('n1'), floatingRegister);
-  write('a', '2.1');
+  const { session, write } = sessionOf(harness);
+  const logged = [
+    { type: 'floating-register', registration: placement('n1') },
+    WRITE_HANDLERS.find(({ endpoint }) => endpoint === kvApply).command(
+      kvWrite('set', 'k'),
+      harness.context,
+      harness.store.tables,
+    ),
+  ];
+  for (const [at, command] of logged.entries()) harness.apply({ ...command, once: [session, at + 1, 1, 0] });
   expect(storedText(harness)).toContain('s3cret');
   harness.raiseLevel();
   expect(storedText(harness)).not.toContain('s3cret');
-  expect(() => write('a', '1.1', placement('n1'), floatingRegister)).toThrow(RESULT_NOT_STORED);
-  expect(write('a', '2.1')).toBe(true);
-  expect(() => write('a', '3.1')).toThrow(UNKNOWN_WRITE_SESSION);
-  expect(write('owner', '3.1')).toBe(true);
+  // `UNKNOWN_WRITE_SESSION` would make a gateway send these again under a new key.
+  expect(() => write('owner', '1.1', placement('n1'), floatingRegister)).toThrow(RESULT_NOT_STORED);
+  expect(() => write('owner', '2.1')).toThrow(RESULT_NOT_STORED);
+  for (const by of ['a', 'owner']) expect(() => write(by, '3.1')).toThrow(UNKNOWN_WRITE_SESSION);
 });
 
 test('a digest survives forwarding and distinguishes similar arguments', () => {

@@ -120,7 +120,9 @@ export class WritePath {
    */
   async propose(command: Command, by = '', once?: OnceField): Promise<unknown> {
     const kind = COMMANDS.get(command.type);
-    if (kind !== undefined && kind !== levelRaised) this.#options.levels.require(kind.level, kind.type);
+    const { levels } = this.#options;
+    if (kind !== undefined && kind !== levelRaised && kind.level > levels.level)
+      throw levels.errorFor(kind.level, kind.type);
     const nowMs = this.#options.env.clock.nowMs();
     const stamped: { type: string; nowMs: number; by?: string; once?: OnceField } = { nowMs, ...command };
     if (by !== '') stamped.by ??= by;
@@ -147,7 +149,7 @@ export class WritePath {
   asLeader(write: LeaderWrite): Promise<unknown> {
     const { guard, handlers, operations } = this.#options;
     // An operation can have effects before it commits, such as spending an OIDC code, so a retry waits for its result.
-    if (write.requestId !== undefined && operations.get(write.name)?.logs !== undefined)
+    if (write.requestId !== undefined && operations.get(write.name)?.takesKey)
       return this.#retries.run([write.requestId], () => this.#commit(write));
     const keys = guard && handlers.get(write.name)?.ownershipKeys?.(write.args as never);
     return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
@@ -198,9 +200,9 @@ export class WritePath {
       if (token !== undefined) this.#options.quota.admit(command);
       if (keyed === undefined) return this.propose(command, caller?.accessor);
       requireSession(store, keyed, caller);
-      const once = onceField(store, keyed, caller, env.clock.nowMs());
+      const once = onceField(keyed, caller, env.clock.nowMs());
       return this.propose(command, caller?.accessor, once).then((applied) =>
-        checkApplied(store, keyed, caller, applied),
+        checkApplied(store, keyed, applied),
       );
     };
     // The endpoint's name fixes the type of its arguments.
@@ -225,8 +227,9 @@ export class WritePath {
    */
   #keyedRequest({ args, name, requestId, token = '' }: LeaderWrite): KeyedRequest | undefined {
     if (requestId === undefined) return undefined;
-    const logs = (this.#options.handlers.get(name) ?? this.#options.operations.get(name))?.logs;
-    return logs && { id: requestIdOf(requestId), name, args, logs, digest: requestDigest(token, name, args) };
+    const { handlers, operations } = this.#options;
+    if (!handlers.has(name) && !operations.get(name)?.takesKey) return undefined;
+    return { id: requestIdOf(requestId), name, args, digest: requestDigest(token, name, args) };
   }
 
   #hasSucceeded(write: LeaderWrite): boolean {

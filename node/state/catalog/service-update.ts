@@ -33,7 +33,7 @@ export function requireValidUpdate(
   service: Service,
   update: ServiceUpdate,
   hasSidecar: boolean,
-  admission: (meta: Service['Meta']) => AdmitsKey,
+  admits: AdmitsKey,
 ): void {
   const updated = updatedService(service, update);
   const copied = ({ Meta, Port, Tags }: Service) => JSON.stringify([Meta ?? {}, Port ?? 0, Tags ?? []]);
@@ -43,7 +43,7 @@ export function requireValidUpdate(
     );
   const needsPort = service.Kind && service.Kind !== 'ingress-gateway' && service.Port;
   const problem =
-    fieldsProblem(updated, admission(updated.Meta)) ??
+    fieldsProblem(updated, admits) ??
     RULES.port({ Name: '', Port: update.patch.Port ?? 0 }) ??
     (needsPort && !updated.Port ? `Port must be non-zero for a ${service.Kind}` : undefined);
   if (problem !== undefined) throw badRequest(problem);

@@ -103,7 +103,7 @@ function renewalsAfter(
 }
 
 /** The node on which a registration places its service. */
-export function nodeAfter(
+function nodeAfter(
   tables: Tables,
   { node, stays }: FloatingRegistration,
   before: FloatingRecord | undefined,
@@ -426,7 +426,7 @@ function storePart(change: Change, node: string, part: FloatingPart): FloatingPa
  * Merges new parts with the old: checks with the same ID keep their status, and other old checks remain
  * unless `replaceChecks` is set. A conditional registration never ends maintenance mode.
  */
-export function mergedParts(
+function mergedParts(
   tables: Tables,
   before: FloatingRecord,
   parts: readonly FloatingPart[],

@@ -9,7 +9,6 @@ import type { KvVersioning } from '../../../shared/model/kv-versions.ts';
 import type { Migration } from '../../../shared/model/migration.ts';
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../../shared/model/schema.ts';
-import type { ProtocolLevel } from '../../../shared/wire/protocol-level.ts';
 import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { POLICIES, ROLES, storeNamed, storeToken } from '../acl.ts';
 import { nodeOf } from '../catalog/catalog-queries.ts';
@@ -77,7 +76,7 @@ type KvVersionRow = readonly [
 export interface Section {
   readonly name: string;
   /** The protocol level that introduced the table. Below that level it must stay empty. */
-  readonly level: ProtocolLevel;
+  readonly level: number;
   /** Snapshots the table immediately and generates the rows lazily. */
   rows(tables: Tables): Generator<unknown>;
   /** An optional specialized encoder. The next call may overwrite the returned bytes. */

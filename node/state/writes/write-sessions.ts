@@ -12,7 +12,6 @@ import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import type { StoredWriteResult, WriteSession, WriteWindow } from '../records.ts';
 import type { Tables } from '../tables.ts';
-import type { WriteAuthors } from './write-authors.ts';
 
 /** Beyond this, the owner with the most sessions loses its least recently used one. */
 export const MAX_WRITE_SESSIONS = 1024;
@@ -75,14 +74,11 @@ export function storedWrites(tables: Tables, { session, sequence }: RequestId): 
  * Whether the leader accepts a new key from this token. A session whose owner wrote first is closed to other tokens. A
  * gateway to which that happens opens another one.
  */
-export function acceptsWrite(tables: Tables, authors: WriteAuthors, { session, by }: KeyedWrite): boolean {
+export function acceptsWrite(tables: Tables, { session, by }: KeyedWrite): boolean {
   const record = tables.writeSessions.get(session);
-  if (record === undefined) return false;
-  const { owner, isShared } = record.guests === undefined ? authors.useOf(session) : record;
-  if (isOwner(owner, by)) return true;
-  // Nothing keeps guests apart in an older session, so they move to a new one as soon as the cluster allows.
-  if (record.guests === undefined && clusterLevel(tables) >= 4) return false;
-  return owner === undefined || isShared === true || (record.count === 0 && record.floor === 1);
+  // A session from below protocol level 4 has no owner, so it is closed to everyone.
+  if (record?.guests === undefined) return false;
+  return isOwner(record.owner, by) || record.isShared === true || (record.count === 0 && record.floor === 1);
 }
 
 /**

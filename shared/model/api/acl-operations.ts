@@ -29,7 +29,7 @@ import {
   TemplateVariables,
 } from '../acl.ts';
 import { bool, listOf, mapOf } from '../schema.ts';
-import { ACLS_DISABLED, extension, get, post, put, READ, remove, since } from './operation.ts';
+import { ACLS_DISABLED, extension, get, inSomeConsuls, post, put, READ, remove } from './operation.ts';
 
 const otherwise = { ...ACLS_DISABLED, 403: 'The token is invalid or lacks the permission.' };
 const ACL_ERRORS_WITH_404 = { otherwise: { ...otherwise, 404: 'Not found.' } };
@@ -98,8 +98,7 @@ export const ACL_OPERATIONS = {
     ACL_ERRORS_WITH_404,
   ),
 
-  aclTemplatedPolicies: since(
-    3,
+  aclTemplatedPolicies: inSomeConsuls(
     get(
       '/v1/acl/templated-policies',
       'no-store',
@@ -109,8 +108,7 @@ export const ACL_OPERATIONS = {
       ACL_ERRORS,
     ),
   ),
-  aclTemplatedPolicy: since(
-    3,
+  aclTemplatedPolicy: inSomeConsuls(
     get(
       '/v1/acl/templated-policy/name/{name}',
       'no-store',
@@ -120,8 +118,7 @@ export const ACL_OPERATIONS = {
       ACL_ERRORS,
     ),
   ),
-  aclTemplatedPolicyPreview: since(
-    3,
+  aclTemplatedPolicyPreview: inSomeConsuls(
     post(
       '/v1/acl/templated-policy/preview/{name}',
       'read-only',
@@ -284,22 +281,19 @@ export const ACL_OPERATIONS = {
     otherwise,
   }),
   aclLogout: post('/v1/acl/logout', 'key', 'Revokes a token created by a login.', DONE, DC, ACL_ERRORS),
-  aclOidcAuthUrl: since(
-    4,
+  aclOidcAuthUrl: inSomeConsuls(
     post('/v1/acl/oidc/auth-url', 'idempotent', 'Begins an OIDC login.', OidcAuthUrl, DC, {
       body: OidcAuthUrlRequest,
       otherwise,
     }),
   ),
-  aclOidcCallback: since(
-    4,
+  aclOidcCallback: inSomeConsuls(
     post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', AclToken, DC, {
       body: OidcCallbackRequest,
       otherwise,
     }),
   ),
-  aclOidcMethods: since(
-    4,
+  aclOidcMethods: inSomeConsuls(
     get(
       '/v1/internal/ui/oidc-auth-methods',
       'no-store',
@@ -318,7 +312,6 @@ export const ACL_OPERATIONS = {
     { body: listOf(AuthorizationRequest), otherwise },
   ),
   aclExplain: extension(
-    2,
     post(
       '/v1/internal/acl/explain',
       'read-only',

@@ -73,7 +73,6 @@ export const AGENT_OPERATIONS = {
     'Reloads the configuration files. The response header `X-Proconsul-Restart-Required` lists the changed keys that need a restart.',
   ),
   agentReclaim: extension(
-    6,
     put(
       ['/v1/agent/reclaim', 'every-agent'],
       'no-key',
@@ -118,7 +117,6 @@ export const AGENT_OPERATIONS = {
     ['filter'],
   ),
   agentDefinitions: extension(
-    3,
     get(
       ['/v1/agent/definitions', 'merge-lists'],
       'no-store',
@@ -136,7 +134,6 @@ export const AGENT_OPERATIONS = {
     { otherwise: MISSING },
   ),
   agentServiceHold: extension(
-    5,
     get(
       ['/v1/agent/service/hold/{serviceId}', 'service-owner'],
       'no-store',
@@ -159,7 +156,6 @@ export const AGENT_OPERATIONS = {
     { body: ServiceDefinition, otherwise: MODIFIED },
   ),
   agentServicePatch: extension(
-    7,
     patch(
       ['/v1/agent/service/{serviceId}', 'patch-service'],
       'floating-key',
@@ -171,7 +167,6 @@ export const AGENT_OPERATIONS = {
         otherwise: { ...MISSING, 409: 'A configuration file, Docker or Nomad manages the service.' },
       },
     ),
-    { 'move-checks': 8 },
   ),
   agentServiceDeregister: put(
     ['/v1/agent/service/deregister/{serviceId}', 'remove-service'],
@@ -190,7 +185,6 @@ export const AGENT_OPERATIONS = {
     { otherwise: MISSING },
   ),
   agentServiceRecheck: extension(
-    5,
     put(
       ['/v1/agent/service/recheck/{serviceId}', 'recheck'],
       'idempotent',

@@ -9,11 +9,9 @@ import { extension, get, put, READ, remove } from './operation.ts';
 
 export const KV_VERSION_OPERATIONS = {
   kvVersioningList: extension(
-    3,
     get('/v1/kv-versioning', 'storable', 'The versioned prefixes.', listOf(KvVersioning), READ),
   ),
   kvVersioningEnable: extension(
-    3,
     put(
       '/v1/kv-versioning/{prefix}',
       'key',
@@ -23,7 +21,6 @@ export const KV_VERSION_OPERATIONS = {
     ),
   ),
   kvVersioningDisable: extension(
-    3,
     remove(
       '/v1/kv-versioning/{prefix}',
       'key',
@@ -33,11 +30,9 @@ export const KV_VERSION_OPERATIONS = {
     ),
   ),
   kvVersionsGet: extension(
-    3,
     get('/v1/kv-versions/{key}', 'no-store', 'The previous values of a key.', KvVersions, READ),
   ),
   kvVersionsPurge: extension(
-    3,
     remove(
       '/v1/kv-versions/{key}',
       'key',
@@ -47,7 +42,6 @@ export const KV_VERSION_OPERATIONS = {
     ),
   ),
   kvDeletedKeys: extension(
-    3,
     get(
       '/v1/kv-deleted/{prefix}',
       'storable',
@@ -57,7 +51,6 @@ export const KV_VERSION_OPERATIONS = {
     ),
   ),
   kvRollback: extension(
-    3,
     put(
       '/v1/kv-rollback/{key}',
       'key',

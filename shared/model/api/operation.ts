@@ -1,6 +1,6 @@
 /** The description of an HTTP API operation, and helpers to declare one. */
 
-import type { ProtocolLevel } from '../../wire/protocol-level.ts';
+import { MIN_PEER_LEVEL, type ProtocolLevel } from '../../wire/protocol-level.ts';
 import type { Schema } from '../schema.ts';
 import type { QueryParameter } from './parameters.ts';
 
@@ -85,18 +85,16 @@ export interface Operation {
   readonly looksUp?: 'service' | 'query';
   /** Discovery finds all services through it, and drops those that it omits. */
   readonly listsServices?: true;
-  /** Undefined if Consul and every release of Proconsul have the operation. */
+  /** Undefined if every cluster has the operation, also one of Consul. */
   readonly origin?: Origin;
 }
 
 /** Which clusters have an operation. */
 export interface Origin {
-  /** The level of the first release that has it. */
+  /** The protocol level from which Proconsul has it. */
   readonly level: ProtocolLevel;
   /** No version or edition of Consul has it. */
   readonly isExtension: boolean;
-  /** The parameters that later releases added. Earlier ones ignore them. */
-  readonly parameters?: Readonly<Partial<Record<QueryParameter, ProtocolLevel>>>;
 }
 
 /** Operations by name. The first word of a name is its group. */
@@ -158,15 +156,14 @@ const write =
 
 /** Marks an operation that only Proconsul has, from the given level on. */
 export function extension(
-  level: ProtocolLevel,
   declared: Operation,
-  parameters?: Origin['parameters'],
+  level: ProtocolLevel = MIN_PEER_LEVEL,
 ): Operation & { readonly origin: Origin } {
-  return { ...declared, origin: { level, isExtension: true, ...(parameters && { parameters }) } };
+  return { ...declared, origin: { level, isExtension: true } };
 }
 
-/** Marks one of Consul's operations that Proconsul has from the given level on. */
-export function since(level: ProtocolLevel, declared: Operation): Operation {
+/** Marks an operation that only some versions or editions of Consul have. */
+export function inSomeConsuls(declared: Operation, level: ProtocolLevel = MIN_PEER_LEVEL): Operation {
   return { ...declared, origin: { level, isExtension: false } };
 }
 

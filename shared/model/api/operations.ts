@@ -2,15 +2,13 @@
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { CLOCKS_PATH, ClockList } from '../clocks.ts';
-import { CONSUMER_REPORT_PATH, ConsumerReport } from '../consumers.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { GATEWAY_STATUS_PATH, GatewayStatus } from '../gateway-status.ts';
-import { GATEWAY_WARNINGS_PATH, GatewayWarning } from '../gateway-warnings.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { CONDITIONS_PATH, GatewayCondition, MEMBER_REPORT_PATH, MemberReport } from '../member-report.ts';
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
 import { BATCH_PATH, BatchResult } from '../read-batch.ts';
-import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
+import { anything, bool, listOf, mapOf, optional, struct, text } from '../schema.ts';
 import { Lock, NodeInfo, Outage, Retirement, ServiceSummary } from '../ui.ts';
 import { UnknownHealth } from '../unknown-health.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
@@ -19,8 +17,6 @@ import { MESH_OPERATIONS } from './mesh-operations.ts';
 import { CONSISTENCY, extension, FOLLOWABLE, get, MISSING, put, READ } from './operation.ts';
 import { OPERATOR_OPERATIONS } from './operator-operations.ts';
 import { SERVER_OPERATIONS } from './server-operations.ts';
-
-const PLACEMENT = struct('', { ID: text(), Node: text(), Generation: int() });
 
 export const INTERNAL_OPERATIONS = {
   internalNodeInfos: get(
@@ -56,11 +52,9 @@ export const INTERNAL_OPERATIONS = {
     READ,
   ),
   internalUiOutages: extension(
-    6,
     get('/v1/internal/ui/outages', 'storable', 'The services that are down.', listOf(Outage), READ),
   ),
   internalUiRetirements: extension(
-    8,
     get(
       '/v1/internal/ui/retirements',
       'no-store',
@@ -70,7 +64,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalUiUnknownHealth: extension(
-    7,
     get(
       '/v1/internal/ui/unknown-health',
       'storable',
@@ -80,11 +73,9 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalUiLocks: extension(
-    2,
     get('/v1/internal/ui/locks', 'storable', 'The locked keys and their sessions.', listOf(Lock), READ),
   ),
   internalPool: extension(
-    2,
     get(
       '/v1/internal/proconsul/pool',
       'storable',
@@ -119,30 +110,7 @@ export const INTERNAL_OPERATIONS = {
       ),
     ),
   ),
-  internalFloatingService: extension(
-    3,
-    get(
-      '/v1/internal/proconsul/floating/service/{serviceId}',
-      'storable',
-      'Returns the placement of a floating service.',
-      PLACEMENT,
-      READ,
-      { otherwise: MISSING },
-    ),
-  ),
-  internalFloatingCheck: extension(
-    3,
-    get(
-      '/v1/internal/proconsul/floating/check/{check}',
-      'storable',
-      'Returns the placement of the floating service that has a check.',
-      PLACEMENT,
-      READ,
-      { otherwise: MISSING },
-    ),
-  ),
   internalHostBound: extension(
-    3,
     get(
       '/v1/internal/proconsul/host-bound',
       'storable',
@@ -152,7 +120,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalBrokenLinks: extension(
-    4,
     get(
       '/v1/internal/proconsul/broken-links',
       'storable',
@@ -162,7 +129,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalClocks: extension(
-    6,
     get(
       CLOCKS_PATH,
       'no-store',
@@ -172,7 +138,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalMemberReport: extension(
-    7,
     put(
       MEMBER_REPORT_PATH,
       'no-key',
@@ -183,7 +148,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalConditions: extension(
-    7,
     get(
       CONDITIONS_PATH,
       'no-store',
@@ -192,24 +156,7 @@ export const INTERNAL_OPERATIONS = {
       ['dc'],
     ),
   ),
-  internalGatewayWarnings: extension(
-    6,
-    get(
-      GATEWAY_WARNINGS_PATH,
-      'no-store',
-      'Lists the conditions of each gateway, without the kinds that older releases do not know.',
-      listOf(GatewayWarning),
-      ['dc'],
-    ),
-  ),
-  internalGatewayWarningReport: extension(
-    6,
-    put(GATEWAY_WARNINGS_PATH, 'no-key', 'Reports a warning of a gateway to the leader.', undefined, [], {
-      body: GatewayWarning,
-    }),
-  ),
   internalGatewayStatus: extension(
-    6,
     put(
       GATEWAY_STATUS_PATH,
       'no-key',
@@ -219,23 +166,10 @@ export const INTERNAL_OPERATIONS = {
       { body: GatewayStatus },
     ),
   ),
-  internalConsumerReport: extension(
-    5,
-    put(
-      CONSUMER_REPORT_PATH,
-      'no-key',
-      "Adds a gateway's lookups to the leader's list of consumers.",
-      undefined,
-      [],
-      { body: ConsumerReport },
-    ),
-  ),
   internalMigration: extension(
-    4,
     get(MIGRATION_PATH, 'no-store', 'The state of a migration from Consul.', Migration, READ),
   ),
   internalMigrationLedger: extension(
-    4,
     get(
       `${MIGRATION_PATH}/ledger`,
       'no-store',
@@ -245,7 +179,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalMigrationUpdate: extension(
-    4,
     put(
       MIGRATION_PATH,
       'key',
@@ -256,7 +189,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalDefinitions: extension(
-    3,
     get(
       '/v1/internal/proconsul/definitions',
       'no-store',
@@ -264,10 +196,8 @@ export const INTERNAL_OPERATIONS = {
       listOf(InstanceDefinition),
       [...READ, 'service-id', 'service-name', 'mistaken'],
     ),
-    { mistaken: 6 },
   ),
   internalServiceHolders: extension(
-    2,
     get(
       '/v1/internal/proconsul/holders/service/{serviceId}',
       'storable',
@@ -277,7 +207,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalCheckHolders: extension(
-    2,
     get(
       '/v1/internal/proconsul/holders/check/{check}',
       'storable',
@@ -287,7 +216,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalBatch: extension(
-    4,
     get(
       BATCH_PATH,
       'no-store',
@@ -308,7 +236,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalMux: extension(
-    2,
     get(
       UPGRADE_PATH,
       'no-store',
@@ -324,7 +251,6 @@ export const INTERNAL_OPERATIONS = {
     ),
   ),
   internalWriteSession: extension(
-    2,
     put(
       '/v1/internal/proconsul/write-session',
       'no-key',
@@ -333,7 +259,7 @@ export const INTERNAL_OPERATIONS = {
       ['dc'],
     ),
   ),
-  openApi: extension(2, get('/openapi.json', 'storable', 'The OpenAPI document.', mapOf(anything()))),
+  openApi: extension(get('/openapi.json', 'storable', 'The OpenAPI document.', mapOf(anything()))),
 };
 
 /** The operations that agents serve and gateways proxy. */

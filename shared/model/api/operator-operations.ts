@@ -98,7 +98,6 @@ export const Usage = struct(
 
 export const OPERATOR_OPERATIONS = {
   operatorLoad: extension(
-    6,
     get(LOAD_PATH, 'no-store', 'The busiest callers and the largest key prefixes.', ClusterLoad, ['dc']),
   ),
   operatorUsage: get(
@@ -224,7 +223,6 @@ export const OPERATOR_OPERATIONS = {
   ),
   // A path of its own, because agents before 0.8.0 would ignore a parameter.
   snapshotRestoreExact: extension(
-    8,
     put(
       '/v1/snapshot/exact',
       'no-key',

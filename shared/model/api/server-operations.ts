@@ -291,7 +291,6 @@ export const SERVER_OPERATIONS = {
   ),
 
   history: extension(
-    2,
     get('/v1/history', 'storable', 'Recent changes, newest first.', listOf(HistoryEntry), [
       ...READ,
       'history-service',
@@ -304,7 +303,6 @@ export const SERVER_OPERATIONS = {
     ]),
   ),
   undoList: extension(
-    6,
     get(
       '/v1/undo',
       'no-store',
@@ -325,7 +323,6 @@ export const SERVER_OPERATIONS = {
     ),
   ),
   undoStatus: extension(
-    6,
     get('/v1/undo/status', 'no-store', 'Which previous values are kept.', UndoStatus, [
       ...READ,
       'history-since',
@@ -333,12 +330,9 @@ export const SERVER_OPERATIONS = {
   ),
 
   consumersAll: extension(
-    5,
     get('/v1/consumers', 'no-store', 'Which services look up which.', ConsumerList, ['dc', 'missing']),
-    { missing: 7 },
   ),
   consumersOfService: extension(
-    5,
     get(
       '/v1/consumers/{service}',
       'no-store',

@@ -16,8 +16,8 @@ test.each([
   ['an older release', { [POOL_PATH]: ok([agent('0.2.0')]) }, { ...PROCONSUL, level: 2 }],
   [
     'an upgrade',
-    { [POOL_PATH]: ok([agent('0.2.0'), agent('0.7.3'), agent('0.8.0', 'left')]) },
-    { ...PROCONSUL, level: 7 },
+    { [POOL_PATH]: ok([agent('0.2.0'), agent('0.10.3'), agent('0.11.0', 'left')]) },
+    { ...PROCONSUL, level: 9 },
   ],
   ['a partly hidden pool', { [POOL_PATH]: ok([agent('0.2.0')], true) }, PROCONSUL],
   ['a hidden pool', { [POOL_PATH]: ok([]) }, PROCONSUL],
@@ -34,28 +34,22 @@ test.each([
 
 test.each([
   ['0.1.0', 2],
-  ['0.6.12', 6],
-  ['0.7.0-rc.1', 7],
-  ['0.8.0', 8],
-  ['0.9.3', 8],
+  ['0.9.3', 2],
+  ['0.10.0-rc.1', 9],
   ['0.10.0', 9],
   ['0.11.0', 10],
 ])('release %s has level %i', (version, level) => {
   expect(levelOfRelease(version)).toBe(level);
 });
 
-test.each(['0.10.0', '12.0.0', 'dev'])('release %s lacks nothing', (version) => {
+test.each(['0.11.0', '12.0.0', 'dev'])('release %s lacks nothing', (version) => {
   const backend = { ...PROCONSUL, level: levelOfRelease(version) };
   expect(Object.values(REQUIREMENTS).filter((needed) => lacks(backend, needed))).toEqual([]);
 });
 
-test('a request needs the level of its operation and of its parameters', () => {
-  const levelOf = (path: string, query = {}, method = 'GET') =>
-    requirementOf(REQUIREMENTS, { method, path, query })?.level;
-  expect([levelOf('/v1/consumers/a%2Fb'), levelOf('/v1/consumers', { missing: undefined })]).toEqual([5, 5]);
-  expect([levelOf('/v1/consumers', { missing: true }), levelOf('/v1/agent/service/a', {}, 'PATCH')]).toEqual([
-    7, 7,
-  ]);
+test('a request needs the level of its operation', () => {
+  const levelOf = (path: string, method = 'GET') => requirementOf(REQUIREMENTS, { method, path })?.level;
+  expect([levelOf('/v1/consumers/a%2Fb'), levelOf('/v1/agent/service/a', 'PATCH')]).toEqual([9, 9]);
   expect([levelOf('/v1/agent/service/a'), levelOf('/v1/kv/v1/history')]).toEqual([undefined, undefined]);
 });
 
@@ -67,7 +61,8 @@ test.each([
   [CONSUL, 'aclOidcAuthUrl', 404, '', 'not available with this version or edition of Consul'],
   [CONSUL, 'undoList', 403, 'Permission denied', undefined],
   [CONSUL, 'undoList', 504, '', undefined],
-  [PROCONSUL, 'undoList', 404, 'Invalid URL path', OLD],
+  [{ product: 'unknown' }, 'undoList', 404, 'Invalid URL path', OLD],
+  [PROCONSUL, 'undoList', 404, 'Invalid URL path', undefined],
   [PROCONSUL, 'undoList', 500, "rpc: can't find method Undo.List", OLD],
   [PROCONSUL, 'undoList', 500, 'No cluster leader', undefined],
   [PROCONSUL, 'undoList', 404, '<html>', undefined],

@@ -7,10 +7,9 @@
 
 import { messageOf } from '../../errors.ts';
 import {
-  BASE_LEVEL,
   FIRST_RELEASE,
   levelOfRelease,
-  type ProtocolLevel,
+  MIN_PEER_LEVEL,
   UPGRADE_REQUIRED,
 } from '../../wire/protocol-level.ts';
 import type { Origin } from './operation.ts';
@@ -24,7 +23,7 @@ export interface Backend {
    * The highest level among the live agents, so that nothing is withheld during an upgrade. Undefined unless all
    * agents are visible.
    */
-  readonly level?: ProtocolLevel;
+  readonly level?: number;
 }
 
 export const UNKNOWN_BACKEND: Backend = { product: 'unknown' };
@@ -65,7 +64,7 @@ export function backendOfPool(listing: unknown, isPartial: boolean): Backend | u
     .map(Object)
     .flatMap(({ status, version }) => (status === 'alive' && version) || []);
   const levels = isPartial ? [] : [...new Set(versions)].map((version) => levelOfRelease(String(version)));
-  return { product: 'proconsul', ...(levels.length > 0 && { level: Math.max(...levels) as ProtocolLevel }) };
+  return { product: 'proconsul', ...(levels.length > 0 && { level: Math.max(...levels) }) };
 }
 
 /** @param leader the body of `/v1/status/leader` from an address that has no `POOL_PATH`. It shows that an agent responds. */
@@ -82,22 +81,18 @@ export function lacks({ product, level }: Backend, needed: Origin | undefined): 
 export interface Call {
   readonly method?: string | undefined;
   readonly path: string;
-  readonly query?: Readonly<Record<string, unknown>> | undefined;
 }
 
-/** @returns what a request needs, including its parameters, or undefined if every cluster serves it */
+/** @returns what a request needs, or undefined if every cluster serves it */
 export function requirementOf(
   requirements: Readonly<Record<string, Requirement | undefined>>,
-  { method = 'GET', path, query = {} }: Call,
+  { method = 'GET', path }: Call,
 ): Requirement | undefined {
-  const found = Object.values(requirements).find(
+  return Object.values(requirements).find(
     (each) =>
       each?.method === method &&
       (each.route.endsWith('*') ? path.startsWith(each.route.slice(0, -1)) : path === each.route),
   );
-  if (found === undefined) return undefined;
-  const later = Object.entries(found.parameters ?? {}).flatMap(([name, level]) => (query[name] ? level : []));
-  return { ...found, level: Math.max(found.level, ...later) as ProtocolLevel };
 }
 
 /** Whether an error response may mean that the operation does not exist. */
@@ -113,13 +108,14 @@ export function absenceIn(
   text: string,
 ): string | undefined {
   if (!suggestsAbsence(status, text)) return undefined;
-  // A missing object, or a proxy: it sent a page, or hides an operation that every release has.
+  // A missing object, or a proxy: it sent a page, or hides an operation that every supported release has.
+  const isUniversal = needed.level === MIN_PEER_LEVEL && backend.product === 'proconsul';
   const hasOtherReading =
-    status === 404 && (needed.reportsMissingObjects || text.startsWith('<') || needed.level === BASE_LEVEL);
+    status === 404 && (needed.reportsMissingObjects || text.startsWith('<') || isUniversal);
   return hasOtherReading && !lacks(backend, needed) ? undefined : absenceText(backend, needed);
 }
 
-/** For a caller that falls back to an older operation. An older agent lacks the route, and an older server the RPC. */
+/** Consul or an older agent lacks the route, or an older server the RPC. */
 export function isEndpointUnsupported(error: unknown): boolean {
   return Object(error).status === 404 || isUnknownRpc(messageOf(error));
 }

@@ -10,7 +10,6 @@ import { PREFETCH_MS } from '../../../shared/http/permission-epoch.ts';
 import { BATCH_PATH } from '../../../shared/model/read-batch.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { releaseBuild } from '../../releases.ts';
 
 const TOKEN = '0c5b7e1a-3d42-4f8b-a6c9-7e2d1f0b4a58';
 const AUTH = { 'X-Consul-Token': TOKEN };
@@ -28,7 +27,7 @@ const TOPICS = [
   'services',
 ].join('&');
 
-function useAgent(program: () => string) {
+function useAgent() {
   let agent: LocalProcess;
   let url = '';
   const send = (path: string, init: RequestInit = {}) => network(url + path, { headers: AUTH, ...init });
@@ -42,7 +41,7 @@ function useAgent(program: () => string) {
   beforeAll(async () => {
     const [http, server, serf] = await freePorts(3);
     const ports = `ports { http = ${http} server = ${server} serf_lan = ${serf} serf_wan = -1 dns = -1 }`;
-    const args = [program(), 'agent', '-dev', '-log-level=error', `-hcl=${ACL}`, `-hcl=${ports}`];
+    const args = [AGENT_PROGRAM, 'agent', '-dev', '-log-level=error', `-hcl=${ACL}`, `-hcl=${ports}`];
     agent = startProcess({ name: 'agent', args });
     url = `http://127.0.0.1:${http}`;
     await eventually(async () => (await send('/v1/acl/token/self')).ok);
@@ -133,7 +132,7 @@ async function readThroughCache({ put, worker }: Agent, isTunnel: boolean) {
 }
 
 describe('with current agents', () => {
-  const agent = useAgent(() => AGENT_PROGRAM);
+  const agent = useAgent();
   const { put, send, worker } = agent;
   const createToken = async (Name: string, Rules: string) => {
     await put('/v1/acl/policy', { Name, Rules });
@@ -214,23 +213,5 @@ describe('with current agents', () => {
     ['index 0', 'path=/v1/kv/a&path=/v1/kv/b&index=0&index=99999'],
   ])('a batch with %s is refused', async (_name, query) => {
     expect((await send(`${BATCH_PATH}?${query}`)).status).toBe(400);
-  });
-});
-
-describe('with agents of 0.3.0, which have no batches and allow caching', () => {
-  const agent = useAgent(() => releaseBuild('0.3.0').agent);
-
-  test('a watch with 100 topics polls on a paid plan', () => expectTimelyWatch(agent, 10_000));
-  test('Prometheus discovery reads each service on a paid plan', () => expectTargets(agent, 10_000));
-  test('Prometheus discovery names the limit of the free plan', async () => {
-    const response = await agent.worker({}).call('/v1/prometheus/sd', { headers: AUTH });
-    expect([response.status, await response.text()]).toEqual([
-      503,
-      expect.stringContaining('limits.subrequests'),
-    ]);
-  });
-  test('the gateway bypasses the cache, except behind a tunnel', async () => {
-    expect(await readThroughCache(agent, false)).toEqual([403, 'new']);
-    expect(await readThroughCache(agent, true)).toEqual(['old', 'old']);
   });
 });

@@ -1,18 +1,18 @@
 /**
  * Clients that each register an instance over connections of their own, as separate processes would. After SIGHUP, prints
- * `delivered N` once each has delivered another heartbeat. Arguments: client library, registry, ID prefix, count.
+ * `delivered N` once each has delivered another heartbeat. Arguments: registry, ID prefix, count.
  */
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
+import { createClient } from 'proconsul/client';
 import { Agent, request } from 'undici';
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 
 /** Twice the default, which halves the load and leaves time on a busy machine. */
 const TTL_MS = 30_000;
 
-const [library = '', address = '', prefix = '', count] = process.argv.slice(2);
-const { createClient }: typeof import('proconsul/client') = await import(library);
+const [address = '', prefix = '', count] = process.argv.slice(2);
 const listener = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
 await once(listener, 'listening');
 const { port: Port } = listener.address() as AddressInfo;

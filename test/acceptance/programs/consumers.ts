@@ -1,5 +1,5 @@
 /**
- * nginx, Prometheus, Spring and the TypeScript client as consumers of `stock`, beside an agent and a gateway of 0.4.0.
+ * nginx, Prometheus, Spring and the TypeScript client as consumers of `stock`.
  * It runs inside the Spring scenario, whose cluster and leader kill it shares.
  */
 
@@ -8,9 +8,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from 'proconsul/client';
 import { CURRENT } from '../../../launch/member.ts';
-import { CONSUMER_REPORT_PATH, type ConsumerList } from '../../../shared/model/consumers.ts';
+import type { ConsumerList } from '../../../shared/model/consumers.ts';
+import { MEMBER_REPORT_PATH } from '../../../shared/model/member-report.ts';
 import { request, requestText } from '../../../shared/testing/request.ts';
-import { releaseBuild } from '../../releases.ts';
 import { CACHE, type Scenario, UNPRIVILEGED } from './scenario.ts';
 
 /** A socket that sends to a local address also has it as its source. */
@@ -33,11 +33,6 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
   await sh(`ip address add ${EDGE} dev lo`);
   await api('agent/service/register', { Name: 'nginx', Address: EDGE, Port: 8081 });
 
-  // This release sends no reports, and has no `resume_ttl_on_listen`.
-  const settings = { host_floating_services: false, resume_ttl_on_listen: undefined };
-  const oldAgent = await cluster.agent('old', settings, 'client');
-  await oldAgent.run(releaseBuild('0.4.0'));
-  await (await cluster.gateway('old-gateway')).run(releaseBuild('0.4.0'));
   // The listener's token names a service, which must not become the caller.
   const dns = { GATEWAY_DNS_LISTEN: `${EDGE}:8600`, GATEWAY_DNS_TOKEN: checkout.SecretID };
   await (await cluster.gateway('dns-gateway', { ...FREQUENT_REPORTS.gatewayEnv, ...dns })).run(CURRENT);
@@ -92,10 +87,9 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
       // The killed leader is a gap until autopilot removes it.
       const members = await cluster.call<{ Name: string; Status: number }[]>(agent, 'agent/members');
       const down = members.filter(({ Status }) => Status === FAILED).map(({ Name }) => Name);
-      const agents = down.length === 0 ? '1 agent (old)' : `2 agents (old, ${down})`;
       assert.deepEqual(
         Gaps,
-        [agents, '1 gateway (127.0.0.1)'].map((who) => `Lookups at ${who} may be missing: no recent report.`),
+        down.map((name) => `Lookups at 1 agent (${name}) may be missing: no recent report.`),
       );
       return Since;
     });
@@ -140,15 +134,14 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
     const team = await api<{ SecretID: string }>('acl/token', { Policies: [{ Name: 'team' }] });
     const asTeam = await cluster.cli(gateway, ['consumers', `-token=${team.SecretID}`, 'stock']);
     assert.match(asTeam.output, /^orders +- +- +http /m);
-    assert.doesNotMatch(asTeam.output, /nginx|checkout|shell|127\.0|\(old/);
+    assert.doesNotMatch(asTeam.output, /nginx|checkout|shell|127\.0/);
     assert.equal((await request(`${gateway.url}/v1/consumers/nginx`, { token: team.SecretID })).status, 403);
     const report = {
       method: 'PUT',
-      body: JSON.stringify({ name: 'g', intervalMs: 1000, gateways: [], lookups: [] }),
+      body: JSON.stringify({ name: 'g', presence: 'running' }),
     };
     for (const token of ['', team.SecretID])
-      assert.equal((await request(gateway.url + CONSUMER_REPORT_PATH, { ...report, token })).status, 403);
-    assert.match((await cluster.cli(oldAgent, ['consumers', 'stock'])).output, /needs Proconsul 0\.5\.0/);
+      assert.equal((await request(gateway.url + MEMBER_REPORT_PATH, { ...report, token })).status, 403);
 
     await api('agent/service/register', {
       Name: 'mail',

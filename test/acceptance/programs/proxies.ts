@@ -6,14 +6,12 @@ import { join } from 'node:path';
 import type { HealthCheck } from 'proconsul/client';
 import { CURRENT, type Member } from '../../../launch/member.ts';
 import { requestText } from '../../../shared/testing/request.ts';
-import { releaseBuild } from '../../releases.ts';
 import { runScenario, type Scenario, UNPRIVILEGED } from './scenario.ts';
 
 type ProxyName = 'nginx' | 'haproxy';
 
 const PROXY = '127.0.0.1:8400';
 const MANUAL = readFileSync(join(import.meta.dirname, '../../../docs/gateway/crash-detection.md'), 'utf8');
-const RELEASED_CLIENT = join(releaseBuild('0.5.0').agent, '../../client/index.js');
 const COMMANDS = {
   nginx: `${UNPRIVILEGED} nginx -e stderr -c "$PWD/proxy.conf" -g "daemon off; pid $PWD/proxy.pid; error_log stderr warn;"`,
   haproxy: 'haproxy -f proxy.conf',
@@ -27,14 +25,14 @@ const DEFAULTS = {
 await runScenario([], 1, async (scenario) => {
   await detectCrash(scenario, 'nginx');
   await detectCrash(scenario, 'haproxy');
-  await limitReleasedClients(scenario);
+  await limitHeldRequests(scenario);
   await exhaustProxy(scenario);
 });
 
-/** These clients never give way, so only the limit from `init` protects them. */
-async function limitReleasedClients(scenario: Scenario): Promise<void> {
+/** The limit from `init` keeps the held requests below the proxy's capacity. */
+async function limitHeldRequests(scenario: Scenario): Promise<void> {
   await using _proxy = await startProxy(scenario, 'nginx', DEFAULTS.nginx, scenario.gateway);
-  const fleet = await startFleet(scenario, RELEASED_CLIENT, 'released', 300);
+  const fleet = await startFleet(scenario, 'limited', 300);
   await scenario.until(async () => (await heldAt(scenario, scenario.gateway)) === 100);
   await fleet.expectHealthy();
   await fleet.stop();
@@ -46,7 +44,7 @@ async function exhaustProxy(scenario: Scenario): Promise<void> {
   await gateway.run(CURRENT);
   await scenario.until(() => requestText(`${gateway.url}/ready`));
   const haproxy = await startProxy(scenario, 'haproxy', DEFAULTS.haproxy, gateway);
-  const fleet = await startFleet(scenario, 'proconsul/client', 'current', 1000);
+  const fleet = await startFleet(scenario, 'current', 1000);
   await scenario.until(async () => (await heldAt(scenario, gateway)) > 512);
   await fleet.expectHealthy();
   assert.match(gateway.process.output(), /held requests may exhaust a proxy/);
@@ -56,15 +54,15 @@ async function exhaustProxy(scenario: Scenario): Promise<void> {
   await using nginx = await startProxy(scenario, 'nginx', DEFAULTS.nginx, gateway);
   await scenario.until(() => nginx.output().includes('worker_connections are not enough'));
   await fleet.expectHealthy();
-  await startFleet(scenario, 'proconsul/client', 'late', 10);
+  await startFleet(scenario, 'late', 10);
 }
 
-async function startFleet(scenario: Scenario, library: string, name: string, count: number) {
+async function startFleet(scenario: Scenario, name: string, count: number) {
   const { api, until } = scenario;
   const filter = encodeURIComponent(`ServiceID matches "^${name}-"`);
   const idsIn = async (state: string) =>
     (await api<HealthCheck[]>(`health/state/${state}?filter=${filter}`)).map(({ ServiceID }) => ServiceID);
-  const fleet = startProgram(scenario, 'client-fleet.ts', `"${library}" ${PROXY} ${name} ${count}`);
+  const fleet = startProgram(scenario, 'client-fleet.ts', `${PROXY} ${name} ${count}`);
   await until(() => fleet.output().includes('registered'));
   let rounds = 0;
   return {

@@ -12,7 +12,7 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { startPrometheusWith } from '../../e2e/prometheus.ts';
 import { untilVoters } from '../../e2e/server-group.ts';
 import { findPrometheus } from '../../e2e/tools.ts';
-import { releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 
 const program = findPrometheus();
 const IDS = ['web1', 'web2', 'web3', 'web4', 'web5', 'web6'];
@@ -175,10 +175,9 @@ describe.skipIf(program === undefined)('cluster identity', () => {
       hasGateway: false,
       release: releaseBuild('0.5.0'),
     });
-    for (const agent of [...production.clients, ...production.servers]) {
-      await agent.run(CURRENT);
-      await production.waitUntilReady();
-    }
+    await Promise.all(production.agents.map((agent) => agent.crash()));
+    for (const agent of production.agents) await agent.run(CURRENT);
+    await production.waitUntilReady();
     await using staging = await startCluster({ servers: 1, hasGateway: false });
     const [other] = staging.servers;
     const [ownId, otherId] = [await idOf(production, production.servers[0]), await idOf(staging, other)];
@@ -408,10 +407,10 @@ test('an upgrade and one command bring back a log that 0.6.0 has set aside', asy
   await untilAllRead(cluster, 'real');
 });
 
-test('members of this release and of 0.6.0 follow a recovery, and the former also a rollback and a second upgrade', async () => {
-  const [previous, withoutIdentity] = [releaseBuild('0.6.0'), releaseBuild('0.5.0')];
+test('members of this release and of the last one follow a recovery', async () => {
+  const previous = releaseBuild(LAST_RELEASE);
   await using cluster = await startCluster({ servers: 1, clients: 2 });
-  const [[server], [client, older]] = [cluster.servers, cluster.clients];
+  const [[server], [, older]] = [cluster.servers, cluster.clients];
   const olderGateway = await cluster.gateway('older-gateway', {
     GATEWAY_CLUSTER_ID: await idOf(cluster, server),
   });
@@ -426,20 +425,6 @@ test('members of this release and of 0.6.0 follow a recovery, and the former als
   await untilAllRead(cluster, 'recovered');
   await olderGateway.run(previous, 'SIGKILL');
   await untilAllRead(cluster, 'recovered');
-
-  await Promise.all([server, older, olderGateway].map((member) => member.crash()));
-  rmSync(server.dataDir, { recursive: true });
-  for (const [build, state] of [
-    [withoutIdentity, 'rolled back'],
-    [CURRENT, 'upgraded'],
-  ]) {
-    await server.run(build, 'SIGKILL');
-    await write(state);
-    await untilAllRead(cluster, state, [client, cluster.firstGateway]);
-  }
-  await idOf(cluster, server);
-  await client.run(CURRENT, 'SIGKILL');
-  await untilAllRead(cluster, 'upgraded', [client, cluster.firstGateway]);
 });
 
 test('a stopped client takes a newer cluster for a successor only if its own servers are gone', async () => {
@@ -524,29 +509,4 @@ test('a restore keeps the newer services that were reclaimed through a server, u
     await expect.poll(() => cluster.call(client, 'agent/services')).toEqual({});
     expect(await cluster.call(server, 'catalog/service/web')).toEqual([]);
   }
-});
-
-test('an exact restore is refused while a server runs 0.7.0', async () => {
-  await using cluster = await startCluster({
-    ...THREE,
-    servers: 2,
-    hasGateway: false,
-    release: releaseBuild('0.7.0'),
-  });
-  const [old, upgraded] = cluster.servers;
-  const file = join(cluster.folder, 'backup.snap');
-  await cluster.cli(old, ['snapshot', 'save', file]);
-  await cluster.call(old, 'kv/later', 'kept');
-  await upgraded.crash();
-  await upgraded.run(CURRENT);
-  await cluster.waitUntilReady();
-  for (const leader of cluster.servers) {
-    await cluster.transferLeader(leader);
-    for (const { url } of cluster.servers)
-      expect(await cluster.cli({ url }, ['snapshot', 'restore', '-exact', file])).toEqual({
-        code: 1,
-        output: expect.stringMatching(/(-exact|an exact restore) needs Proconsul 0.8.0/),
-      });
-  }
-  expect(await cluster.call(old, 'kv/later')).toHaveLength(1);
 });

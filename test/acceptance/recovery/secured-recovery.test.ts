@@ -12,7 +12,6 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { requestJson } from '../../../shared/testing/request.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
-import { releaseBuild } from '../../releases.ts';
 
 /** Machine 0 is the server. The others are clients, all named `client`. */
 const [SERVER, CLIENT, OTHER] = [0, 1, 2];
@@ -31,8 +30,8 @@ async function createSite(overrides: object = {}) {
     const headers = { 'X-Proconsul-Floating': '1' };
     return requestJson(`${urlOf(machine)}/v1/${path}`, { method, token: management(), headers, body });
   }
-  function shell(commands: string, program = AGENT_PROGRAM) {
-    const script = `proconsul() { "${process.execPath}" "${program}" "$@"; }\n${commands.replaceAll('/etc/proconsul', etc)}`;
+  function shell(commands: string) {
+    const script = `proconsul() { "${process.execPath}" "${AGENT_PROGRAM}" "$@"; }\n${commands.replaceAll('/etc/proconsul', etc)}`;
     return promisify(execFile)('sh', ['-ec', script], { cwd: folder.path });
   }
   const kill = (machine: number) => processes.get(machine)?.stop('SIGKILL');
@@ -42,15 +41,15 @@ async function createSite(overrides: object = {}) {
     shell,
     kill,
     output: (machine: number) => processes.get(machine)?.output() ?? '',
-    async init(program?: string) {
+    async init() {
       rmSync(etc, { recursive: true, force: true });
-      await shell('proconsul init -out /etc/proconsul -address 127.0.0.1', program);
+      await shell('proconsul init -out /etc/proconsul -address 127.0.0.1');
       writeFileSync(
         join(etc, 'env'),
         `export CONSUL_HTTP_ADDR=${urlOf(SERVER)} CONSUL_HTTP_TOKEN=${management()}\n`,
       );
     },
-    start(machine: number, program = AGENT_PROGRAM) {
+    start(machine: number) {
       const config = JSON.parse(
         readFileSync(join(etc, machine === SERVER ? 'server1' : 'client', 'agent.json'), 'utf8'),
       );
@@ -77,7 +76,7 @@ async function createSite(overrides: object = {}) {
         }),
       );
       const args = [
-        program,
+        AGENT_PROGRAM,
         'agent',
         `-config-file=${file}`,
         ...portFlags(portsOf(machine)),
@@ -123,15 +122,10 @@ async function createSite(overrides: object = {}) {
   };
 }
 
-async function deploy(
-  site: Awaited<ReturnType<typeof createSite>>,
-  server?: string,
-  client?: string,
-): Promise<void> {
-  // An older server rejects the settings that a newer `init` writes.
-  await site.init(server);
-  site.start(SERVER, server);
-  site.start(CLIENT, client);
+async function deploy(site: Awaited<ReturnType<typeof createSite>>): Promise<void> {
+  await site.init();
+  site.start(SERVER);
+  site.start(CLIENT);
   await site.expectWorking(CLIENT);
 }
 
@@ -189,12 +183,3 @@ test.concurrent('the runbook restores a cluster whose init files are lost', asyn
     expect(stdout).toContain('client');
   }
 });
-
-test.concurrent.each(['server', 'client'])(
-  'floating services report their health with a 0.6.0 %s',
-  async (role) => {
-    await using site = await createSite();
-    const { agent } = releaseBuild('0.6.0');
-    await deploy(site, role === 'server' ? agent : undefined, role === 'client' ? agent : undefined);
-  },
-);

@@ -7,8 +7,11 @@
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
+import { levelOfSnapshot } from '../../../node/state/snapshots/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
+import { MIN_PEER_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { releaseBuild, TIER_RELEASES } from '../../releases.ts';
+import { stateOf } from './server-state.ts';
 
 const STATE = ['kv/?recurse', 'health/service/db', 'session/list', 'query', 'config/service-defaults'];
 const ACLS = ['acl/tokens', 'acl/policies', 'acl/roles'];
@@ -61,9 +64,45 @@ test.each(cases)(
   },
 );
 
+test.each(TIER_RELEASES)('two of three stopped servers of %s return', async (version) => {
+  await using cluster = new LocalCluster();
+  const hasAcls = version !== '0.1.0';
+  if (hasAcls) await cluster.init(releaseBuild(version), 3);
+  const servers = [];
+  for (const n of [1, 2, 3]) {
+    const retry_join = servers.map(({ gossipAddress }) => gossipAddress);
+    const settings = {
+      server: true,
+      bootstrap_expect: 3,
+      retry_join,
+      autopilot: { cleanup_dead_servers: false },
+    };
+    servers.push(await cluster.agent(`server${n}`, settings));
+  }
+  for (const server of servers) await server.run(releaseBuild(version));
+  const [first, second] = servers;
+  await eventually(async () => (await cluster.call(first, 'catalog/nodes')).length === 3);
+  await fill(cluster, first, hasAcls);
+  const written = await cluster.call(first, 'kv/?recurse');
+  await Promise.all(servers.map((server) => server.crash()));
+
+  for (const server of [first, second]) await server.run(CURRENT);
+  expect(await eventually(() => cluster.call(second, 'kv/?recurse'))).toMatchObject(written);
+  expect(await cluster.call(first, 'status/peers')).toHaveLength(3);
+  // The missing server holds back every level above the floor.
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === MIN_PEER_LEVEL);
+
+  await eventually(() => cluster.call(first, 'agent/service/maintenance/floating?enable=true&for=1s', {}));
+  const changes = () => cluster.call(second, 'history?service=floating');
+  await eventuallyHolds(async () => {
+    expect(JSON.stringify(await changes())).toContain('_service_maintenance:floating');
+    expect(await cluster.call(second, 'health/checks/floating')).toEqual([]);
+  });
+});
+
 async function fill(cluster, server, hasAcls) {
   const call = (...args) => cluster.call(server, ...args);
-  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  await eventually(async () => (await call('catalog/nodes')).length > 0);
   await call('catalog/register', {
     Node: 'external',
     Address: '127.0.0.9',

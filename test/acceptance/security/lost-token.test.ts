@@ -1,4 +1,4 @@
-/** Health without the registering token, on a secured cluster whose server starts on 0.6.0 and is then upgraded. */
+/** Health without the registering token, on a secured cluster. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -10,7 +10,6 @@ import { fileNameOf } from '../../../node/agent/local/registration.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from '../../e2e/browser.ts';
-import { releaseBuild } from '../../releases.ts';
 import { methodFor } from '../oidc-cluster.ts';
 import { ADA, startProvider, type TestProvider } from '../oidc-provider.ts';
 
@@ -27,12 +26,11 @@ let browser: Browser;
 let page: BrowserPage;
 
 beforeAll(async () => {
-  const previous = releaseBuild('0.6.0');
-  await cluster.init(previous, 1);
+  await cluster.init(CURRENT, 1);
   server = await cluster.agent('server1');
   client = await cluster.agent('client', { ui_config: { enabled: true } });
   gateway = await cluster.gateway('gateway');
-  await Promise.all([server.run(previous), client.run(CURRENT)]);
+  await Promise.all([server.run(CURRENT), client.run(CURRENT)]);
   await gateway.run(CURRENT);
   [applicationPort] = await freePorts(1);
   application.listen(applicationPort, '127.0.0.1');
@@ -107,7 +105,7 @@ async function signIn({ url }: Member, path: string) {
   await shows(ADA);
 }
 
-test('beside a 0.6.0 server the history names the caller of a deregistration', async () => {
+test('the history names the caller of a deregistration', async () => {
   const { AccessorID, SecretID } = await register('gone');
   const init = { method: 'PUT', headers: { 'X-Consul-Token': SecretID } };
   expect((await cluster.fetch(client, 'agent/service/deregister/gone', init)).status).toBe(200);
@@ -131,7 +129,6 @@ test('without a valid agent token either, the UI says that the agent cannot sync
   expect(await statusIn('old')).toBe('passing');
   await cluster.call(client, 'agent/token/agent', { Token: client.settings.acl.tokens.agent });
   await becomes('old', 'critical');
-  await server.run(CURRENT, 'SIGKILL');
   await page.until('the warning to end', `!/sync/i.test(document.querySelector('main').innerText)`);
 });
 

@@ -1,4 +1,4 @@
-/** The Connect root expires beside 0.6.0 agents, and again through a restore. A gateway uses an `auto_encrypt` client. */
+/** The Connect root expires beside agents of the last release, and again through a restore. A gateway uses an `auto_encrypt` client. */
 
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
@@ -8,18 +8,18 @@ import { CURRENT } from '../../../launch/member.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { canFakeClocks, fakeClockEnv, setFakeClock } from '../../e2e/fake-clock.ts';
-import { releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 
 const DAYS_OFF = 6;
 
 test.runIf(canFakeClocks())(
-  'agents and a gateway follow the rotations of an upgraded leader and of a 0.6.0 leader',
+  'agents and a gateway follow the rotations of an upgraded leader and of one of the last release',
   async () => {
     const folder = temporaryFolder();
     onTestFinished(folder.remove);
     const clockFile = join(folder.path, 'clock');
     setFakeClock(clockFile, 0);
-    const previous = releaseBuild('0.6.0');
+    const previous = releaseBuild(LAST_RELEASE);
     await using cluster = new LocalCluster({ env: fakeClockEnv(clockFile), release: previous });
     await cluster.init(previous, 2);
     const settings = { auto_encrypt: { allow_tls: true }, connect: { ca_config: { RootCertTTL: '120h' } } };

@@ -1,4 +1,4 @@
-/** Templated policies and imports from newer Consul releases, beside agents and gateways of 0.6.0. */
+/** Templated policies and imports from newer Consul releases. */
 
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -9,19 +9,18 @@ import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../../launch/member.ts';
 import { snapshotArchive } from '../../../node/cli/testing/snapshot-archive.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { releaseBuild } from '../../releases.ts';
 
 const cluster = new LocalCluster();
 let server: Member;
-const oldFronts = [];
+const fronts = [];
 
 beforeAll(async () => {
   await cluster.init(CURRENT, 1);
   server = await cluster.agent('server1');
-  oldFronts.push(await cluster.agent('client'), await cluster.gateway('gateway'));
+  fronts.push(await cluster.agent('client'), await cluster.gateway('gateway'));
   await server.run(CURRENT);
-  for (const front of oldFronts) await front.run(releaseBuild('0.6.0'));
-  for (const front of oldFronts)
+  for (const front of fronts) await front.run(CURRENT);
+  for (const front of fronts)
     await eventually(async () => (await cluster.call(front, 'catalog/nodes')).length === 2);
   await eventually(() =>
     cluster.call(server, 'acl/role', { Name: 'dns', TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] }),
@@ -46,7 +45,7 @@ const register = async (front, token, Name) =>
   ).status;
 const service = (name) => ({ TemplateName: 'builtin/service', TemplateVariables: { name } });
 
-test('old agents and gateways enforce the templated policies of a token and its roles, after a restore', async () => {
+test('agents and gateways enforce the templated policies of a token and its roles, after a restore', async () => {
   await cluster.call(server, 'acl/role', {
     Name: 'data',
     TemplatedPolicies: [service('db'), { ...service('far'), Datacenters: ['dc2'] }],
@@ -54,7 +53,7 @@ test('old agents and gateways enforce the templated policies of a token and its 
   const token = await aclJson('token create -templated-policy builtin/service -var name:web -role-name data');
   const body = await (await cluster.fetch(server, 'snapshot')).arrayBuffer();
   expect((await cluster.fetch(server, 'snapshot', { method: 'PUT', body })).status).toBe(200);
-  for (const front of [...oldFronts, server])
+  for (const front of [...fronts, server])
     for (const [name, status] of Object.entries({ web: 200, db: 200, far: 403, other: 403 }))
       expect(await register(front, token, name), `${name} at ${front.name}`).toBe(status);
   expect(await cluster.call(server, 'acl/tokens?servicename=web')).toMatchObject([

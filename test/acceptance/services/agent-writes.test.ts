@@ -3,10 +3,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
-import { CURRENT, type Member } from '../../../launch/member.ts';
-import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
-import { releaseBuild } from '../../releases.ts';
+import { LocalCluster } from '../../../launch/local-cluster.ts';
+import type { Member } from '../../../launch/member.ts';
 
 const cluster = new LocalCluster();
 let strict: Member;
@@ -245,38 +243,4 @@ test("removing a dead host's instance spares the live one", async () => {
     .poll(async () => (await put(strict, 'service/deregister/pair')).text)
     .toMatch(/catalog\/deregister.*client2 \(dead\)/s);
   expect(await healthyOn('pair')).toContain('client1');
-});
-
-test('a check ID stays taken on 0.6.0 servers while its agent does not respond', async () => {
-  await using old = await startCluster({
-    release: releaseBuild('0.6.0'),
-    servers: 1,
-    clients: 1,
-    hasGateway: false,
-    isSecured: true,
-    settings: { floating_move_after: '1m' },
-  });
-  await (await old.agent('upgraded', {}, 'client')).run(CURRENT);
-  const gateway = await old.gateway('gateway', { GATEWAY_AMBIGUOUS_WRITES: 'refuse' });
-  await gateway.run(CURRENT);
-  await old.waitUntilReady();
-  const [own, other] = ['client1', 'upgraded'].map((node) =>
-    [...'abcdefgh'].find((id) => byRendezvous(id, old.clients, ({ name }) => name)[0].name === node),
-  );
-  const claim = async (ID: string, token: string) =>
-    (
-      await put(
-        gateway,
-        'service/register',
-        { ID, Name: 'web', Check: { ...Check, CheckID: 'alive' } },
-        token,
-      )
-    ).status;
-  // Without node:read, the catalog does not show whose check it is.
-  await old.call(gateway, 'acl/policy', { Name: 'web', Rules: 'service "web" { policy = "write" }' });
-  const { SecretID } = await old.call(gateway, 'acl/token', { Policies: [{ Name: 'web' }] });
-  expect(await claim(own, SecretID)).toBe(200);
-  await old.clients[0].crash();
-  for (const token of [old.token, SecretID])
-    expect([await claim(other, token), await claim(own, token)]).toEqual([400, 200]);
 });

@@ -7,9 +7,9 @@ import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 
-const PREVIOUS = releaseBuild('0.6.0');
+const PREVIOUS = releaseBuild(LAST_RELEASE);
 
 async function start(cluster, builds) {
   await cluster.init(PREVIOUS, 1);

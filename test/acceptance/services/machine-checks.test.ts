@@ -8,7 +8,6 @@ import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import { eventuallyHolds } from '../../../shared/testing/eventually.ts';
-import { releaseBuild } from '../../releases.ts';
 
 const CLIENTS = ['client1', 'client2', 'client3'];
 const ADDRESSES = { client1: '127.0.0.2', client2: '127.0.0.3', client3: '127.0.0.4' };
@@ -24,7 +23,7 @@ machine=$(grep -aoE 'client[0-9]|server[0-9]' /proc/$PPID/cmdline | head -n 1)
 echo "running on $machine"
 `;
 
-async function start(folder, gatewayBuild) {
+async function start(folder) {
   mkdirSync(join(folder, 'bin'));
   for (const name of ['docker', 'systemctl'])
     writeFileSync(join(folder, 'bin', name), programIn(folder), { mode: 0o755 });
@@ -40,7 +39,6 @@ async function start(folder, gatewayBuild) {
   });
   await cluster.start();
   const gateway = cluster.firstGateway;
-  if (gatewayBuild !== CURRENT) await gateway.run(gatewayBuild);
   await cluster.waitUntilReady();
   const call = (...args) => cluster.call(gateway, ...args);
   const register = (machine) =>
@@ -70,14 +68,7 @@ async function start(folder, gatewayBuild) {
 describe.skipIf(process.platform !== 'linux')('checks of a container or unit', () => {
   test('stay with their machine through its failures', async () => {
     using folder = mkdtempDisposableSync(join(tmpdir(), 'machines-'));
-    const {
-      cluster: started,
-      call,
-      checksOf,
-      isRunning,
-      reaches,
-      register,
-    } = await start(folder.path, CURRENT);
+    const { cluster: started, call, checksOf, isRunning, reaches, register } = await start(folder.path);
     await using cluster = started;
     const [home] = cluster.clients;
     for (const machine of CLIENTS) {
@@ -153,18 +144,25 @@ describe.skipIf(process.platform !== 'linux')('checks of a container or unit', (
     expect(await register('second', ADDRESSES[usual[1]], 'shared')).toBe(usual[0]);
   });
 
-  test('move to their machine if an earlier gateway has placed them elsewhere, even though they fail there', async () => {
+  test('move to their machine if they were placed elsewhere, even though they fail there', async () => {
     using folder = mkdtempDisposableSync(join(tmpdir(), 'machines-'));
-    const {
-      cluster: started,
-      checksOf,
-      isRunning,
-      reaches,
-      register,
-    } = await start(folder.path, releaseBuild('0.9.0'));
+    const { cluster: started, checksOf, isRunning, reaches } = await start(folder.path);
     await using cluster = started;
     for (const machine of ['client1', 'client2']) writeFileSync(join(folder.path, `${machine}.stopped`), '');
-    for (const machine of CLIENTS) await register(machine);
+    const headers = { 'X-Consul-Token': cluster.token, 'X-Proconsul-Floating': '1' };
+    for (const [at, machine] of CLIENTS.entries())
+      for (const [kind, Check] of Object.entries(CHECKS)) {
+        const body = JSON.stringify({
+          ID: `${kind}-${machine}`,
+          Name: machine,
+          Address: ADDRESSES[machine],
+          Check,
+        });
+        const elsewhere = cluster.clients[(at + 1) % CLIENTS.length];
+        expect(
+          (await cluster.fetch(elsewhere, 'agent/service/register', { method: 'PUT', headers, body })).status,
+        ).toBe(200);
+      }
     for (const machine of ['client1', 'client2'])
       await reaches(machine, { Node: machine, Status: 'critical', Output: `not running on ${machine}` });
     await isRunning('client3');

@@ -1,10 +1,10 @@
 /**
- * Meta keys with `.`, `/` and `:` on a secured cluster, from 0.9.0 through the upgrade and back. The tests build on each other.
+ * Meta keys with `.`, `/` and `:` on a secured cluster, as `extended_meta_keys` is turned on and off. The tests build on each other.
  *
  * @module-tag default-tier
  */
 
-import { rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from 'proconsul/client';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -14,9 +14,7 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import { startPrometheusWith } from '../../e2e/prometheus.ts';
 import { findPrometheus } from '../../e2e/tools.ts';
-import { releaseBuild } from '../../releases.ts';
 
-const PREVIOUS = releaseBuild('0.9.0');
 const META = { 'app.kubernetes.io/name': 'shop', 'management.port': '8081', 'urn:zone': 'a' };
 const FLOATING = { 'X-Proconsul-Floating': '1' };
 const REFUSAL = "Couldn't load metadata pair ('a.b', 'c'): Key contains invalid characters";
@@ -26,7 +24,7 @@ let cluster: LocalCluster;
 let [server, client, gateway, own] = [];
 
 beforeAll(async () => {
-  cluster = await startCluster({ release: PREVIOUS, servers: 1, clients: 1, isSecured: true });
+  cluster = await startCluster({ servers: 1, clients: 1, isSecured: true });
   [server, client] = cluster.agents;
   gateway = cluster.firstGateway;
   own = await cluster.agent('own', { extended_meta_keys: true, host_floating_services: false }, 'client');
@@ -67,9 +65,9 @@ const TABLE = 'name,address,port,meta.a.b\nplain,127.0.0.1,1,\ndotted,127.0.0.1,
 const configure = (agent, settings) =>
   fileOf(`${agent.name}.json`, JSON.stringify(Object.assign(agent.settings, settings)));
 
-async function restart(agent, settings = {}, build = CURRENT) {
+async function restart(agent, settings = {}) {
   configure(agent, settings);
-  await agent.run(build);
+  await agent.run(CURRENT);
   await cluster.waitUntilReady();
 }
 
@@ -95,37 +93,28 @@ async function expectRefusals(at) {
   );
 }
 
-test('beside 0.9.0 servers, the keys are refused before anything changes', async () => {
+test('without the setting, the keys are refused before anything changes', async () => {
   await own.run(CURRENT);
-  await gateway.run(CURRENT);
   await cluster.waitForAgents();
   await expect.poll(() => statusOf(register(gateway, 'old', { a: 'b' }))).toBe('200');
   await external(gateway, 'external', {});
   await cli('snapshot', 'save', join(cluster.folder, 'before.snap'));
-  const [local] = await register(own, 'new', META);
-  expect(local).toMatch(/^500 Upgrade required: .*0\.10\.0.*upgrade server1$/);
   refusals = (await attempts(client)).map(([text]) => withoutHops(text));
   for (const text of refusals) expect(text).toContain(REFUSAL);
   expect((await register(own, 'new', { 'a.b': 'c' }, FLOATING))[0]).toBe(refusals[0]);
-  expect(await apply('a.csv', TABLE)).toMatch(/0\.10\.0.*upgrade server1.*Nothing was changed/s);
+  await expectRefusals(client);
   expect([await entry('new'), await entry('plain')]).toEqual([undefined, undefined]);
 });
 
-test('a 0.9.0 agent holds back only floating services, and replaying the log adds no refused key', async () => {
+test('the setting admits the keys, and replaying the log adds no refused key', async () => {
   await restart(server, { extended_meta_keys: true, undo_window: '1h' });
   await expect.poll(() => statusOf(external(client, 'external', META))).toBe('200');
   expect(await entry('new')).toBeUndefined();
   await expect.poll(() => statusOf(register(own, 'local', META))).toBe('200');
   expect(await metaOf('local')).toEqual(META);
-  const outdated = /^500 .*Upgrade required: .*0\.10\.0.*upgrade client1$/;
-  expect((await register(server, 'floating', META, FLOATING))[0]).toMatch(outdated);
-  expect((await patch(gateway, 'old', { Meta: META }))[0]).toMatch(outdated);
-  expect((await register(gateway, 'floating', META))[0]).toMatch(outdated);
-  expect(await apply('a.csv', TABLE)).toMatch(/upgrade client1.*Applied 0 of 2/s);
 });
 
 test("the servers' setting admits the keys through an agent without it", async () => {
-  await restart(client);
   await expect.poll(() => statusOf(register(client, 'floating', META, FLOATING))).toBe('200');
   expect(await entry('floating')).toMatchObject({ Node: 'client1', ServiceMeta: META });
   expect(await statusOf(transact(client, 'transacted', META))).toBe('200');
@@ -261,7 +250,7 @@ test('a file may have the keys only with the setting', async () => {
   delete own.settings.service;
 });
 
-test("once the setting is off, new keys get 0.9.0's responses and a warning", async () => {
+test('once the setting is off, new keys are refused as before, with a warning', async () => {
   await cli('snapshot', 'save', join(cluster.folder, 'keys.snap'));
   await restart(server, { extended_meta_keys: false });
   await restart(own, { extended_meta_keys: false });
@@ -322,9 +311,7 @@ test('an agent puts back its own instance after the catalog has lost it', async 
   await expect.poll(() => metaOf('local')).toMatchObject({ 'management.port': '8081' });
 });
 
-test('a floating service fails over, and avoids a 0.9.0 agent that has joined since', async () => {
-  const late = await cluster.agent('late', {}, 'client');
-  await restart(late, {}, PREVIOUS);
+test('a floating service fails over with its keys', async () => {
   await client.crash();
   for (const id of ['floating', 'library', 'cli'])
     await expect.poll(async () => (await entry(id))?.Node).toBe('server1');
@@ -338,24 +325,4 @@ test('a restore brings the keys back', async () => {
   expect([await metaOf('external'), await metaOf('library')]).toEqual([{}, undefined]);
   expect(await cli('snapshot', 'restore', join(cluster.folder, 'keys.snap'))).toContain('Restored');
   expect([await metaOf('external'), await metaOf('library')]).toEqual([META, META]);
-});
-
-test('the way back to 0.9.0 needs the earlier snapshot, and an instance with such keys blocks no other', async () => {
-  for (const member of [gateway, ...cluster.agents]) await member.crash();
-  for (const agent of [server, own]) configure(agent, { extended_meta_keys: undefined });
-  await server.run(PREVIOUS);
-  await eventually(() => !server.isRunning(), 'the refusal');
-  expect(server.process.output()).toMatch(/protocol level 9.*newer release/);
-  rmSync(server.settings.data_dir, { recursive: true });
-  await server.run(PREVIOUS);
-  await cluster.leader();
-  const restore = ['snapshot', 'restore', join(cluster.folder, 'before.snap')];
-  await expect.poll(async () => (await cluster.cli(server, restore, PREVIOUS)).output).toContain('Restored');
-  expect(await metaOf('old')).toEqual({ a: 'b' });
-  await own.run(PREVIOUS);
-  await expect.poll(() => statusOf(register(own, 'plain', { a: 'b' }))).toBe('200');
-  await expect.poll(() => metaOf('plain')).toEqual({ a: 'b' });
-  await expect.poll(() => own.process.output()).toMatch(/local.*Key contains invalid characters/);
-  expect(await statusOf(register(own, 'local', {}))).toBe('200');
-  await expect.poll(() => metaOf('local')).toEqual({});
 });

@@ -1,4 +1,4 @@
-/** `services update -move-checks` with real probes, while a secured cluster is upgraded from 0.7.0. */
+/** `services update -move-checks` with real probes, on a secured cluster. */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -6,14 +6,12 @@ import { expect, test } from 'vitest';
 import { startCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { releaseBuild } from '../../releases.ts';
 
-test('checks move, or the command fails', async () => {
+test('checks move with the port, and stay there after a restart', async () => {
   const [closed, open] = await freePorts(2);
   await using exporter = createServer((_, response) => response.end()).listen(open, '127.0.0.1');
   await once(exporter, 'listening');
   await using cluster = await startCluster({
-    release: releaseBuild('0.7.0'),
     servers: 1,
     clients: 1,
     isSecured: true,
@@ -23,7 +21,6 @@ test('checks move, or the command fails', async () => {
   for (const [Name, at] of [
     ['floating', gateway],
     ['own', client],
-    ['early', client],
   ])
     await cluster.call(at, 'agent/service/register', { Name, Address: '127.0.0.1', Port: closed, Check });
   const update = async (id, ...flags) =>
@@ -31,28 +28,12 @@ test('checks move, or the command fails', async () => {
   const move = (id) => update(id, `-port=${open}`, '-move-checks');
   const ports = async (path) =>
     (await cluster.call(server, `health/service/${path}`)).map(({ Service }) => Service.Port);
-  const upgrade = (member) => member.run(CURRENT, 'SIGKILL');
 
-  expect(await move('early')).toContain('was updated, but its checks were not moved');
-  await upgrade(gateway);
   for (const id of ['floating', 'own']) {
-    await expect.poll(() => move(id)).toContain('needs Proconsul 0.8.0');
-    expect(await ports(id)).toEqual([closed]);
-  }
-  const newer = await cluster.agent('newer', { host_floating_services: false }, 'client');
-  await newer.run(CURRENT);
-  await expect.poll(() => move('floating')).toContain('Upgrade required');
-  expect(await ports('floating')).toEqual([closed]);
-
-  for (const [id, member] of [
-    ['floating', server],
-    ['own', client],
-  ]) {
-    await upgrade(member);
     await expect.poll(() => move(id)).toBe(`Updated service: ${id}\n`);
     await expect.poll(() => ports(`${id}?passing`)).toEqual([open]);
   }
-  await upgrade(client);
+  await client.run(CURRENT, 'SIGKILL');
   for (const id of ['floating', 'own']) {
     await expect.poll(() => cluster.call(gateway, `agent/service/${id}`)).toMatchObject({ Port: open });
     expect(await update(id, '-port=1')).toMatch(new RegExp(`Warning: .* still probes 127.0.0.1:${open}\\.`));

@@ -5,6 +5,7 @@ import { openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { AGENT_PROGRAM, freePorts, GATEWAY_PROGRAM } from '../../../launch/programs.ts';
+import { CONDITIONS_PATH } from '../../../shared/model/member-report.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { requestText } from '../../../shared/testing/request.ts';
 import { temporaryFolder } from '../agent-process.ts';
@@ -63,7 +64,7 @@ test.runIf(canUseNamespaces())(
       status: 1,
       stderr: expect.stringMatching(/^Error writing to standard output: ENOSPC/),
     });
-    const warnings = `http://${agent}/v1/internal/proconsul/gateway-warnings`;
+    const warnings = `http://${agent}${CONDITIONS_PATH}`;
     await eventually(async () => (await requestText(warnings)).includes('log-lines-lost'));
     const doctor = () =>
       spawnSync(process.execPath, [AGENT_PROGRAM, 'doctor', `-http-addr=${agent}`], { encoding: 'utf8' })

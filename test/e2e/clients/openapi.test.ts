@@ -272,13 +272,3 @@ describe('the OpenAPI document', () => {
     ]);
   });
 });
-
-test.each(['service/WEB-1', 'check/service:web-1'])('looks up the floating placement of %s', async (path) => {
-  const url = `${gateway.url}/v1/internal/proconsul/floating/${path}`;
-  expect(await (await fetch(url, { headers })).json()).toEqual({
-    ID: 'web-1',
-    Node: 'dev1',
-    Generation: expect.any(Number),
-  });
-  expect((await fetch(`${url}-unknown`, { headers })).status).toBe(404);
-});

@@ -100,14 +100,16 @@ export const REVERTS: readonly Revert[] = [
     name: 'unbound-keys',
     caughtBy: /^reuse of a \w+ key/,
     skip: 0,
-    edits: [edit('node/server/writes/idempotency.ts', 'stored.digest === request.digest', 'true')],
+    edits: [
+      edit('node/server/writes/idempotency.ts', 'undefined : digest === request.digest', 'undefined : true'),
+    ],
   },
   {
     name: 'ownerless-write-sessions',
     caughtBy: /^(use-up|settle) of a \w+ key/,
     skip: 0,
     edits: [
-      edit('node/state/writes/write-sessions.ts', 'if (isOwner(owner, by)) return true;', 'return true;'),
+      edit('node/state/writes/write-sessions.ts', 'return isOwner(record.owner, by) ||', 'return true ||'),
     ],
   },
   {

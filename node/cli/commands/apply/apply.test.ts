@@ -70,7 +70,7 @@ test("removing or renaming a service's last instance warns about its consumers, 
     expect.stringContaining('"idle". No consumer is known. Lookups are counted since'),
   ]);
   expect(await plan({})).toEqual([
-    expect.stringMatching(/"mail", "db", "idle", whose consumers could not be .*0\.5\.0/),
+    expect.stringMatching(/"mail", "db", "idle", whose consumers could not be .*0\.10\.0/),
   ]);
 });
 

@@ -2,17 +2,8 @@
 
 import { DESCRIPTOR_WARNING_SHARE } from '../../../../shared/members/conditions.ts';
 import { printable } from '../../../cli-runtime/table.ts';
-import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { FAILED, gauge } from './facts.ts';
 import { capped, type FindingKind, perAgent, reported } from './finding.ts';
-
-export const INCOMPATIBLE_RELEASE: FindingKind = {
-  name: 'incompatible-release',
-  severity: 'problem',
-  when: 'An agent runs the first release, which cannot communicate with later releases.',
-  remedy: FIRST_RELEASE_REMEDY,
-  find: ({ firstRelease }) => (firstRelease === undefined ? [] : [firstRelease]),
-};
 
 export const SYNC_REFUSED: FindingKind = {
   name: 'sync-refused',

@@ -1,10 +1,7 @@
 /** The findings about faults that clients suffer while the servers are healthy. */
 
 import { someOf } from '../../../../shared/consumers/describe.ts';
-import { waitOf } from '../../../../shared/floating/ttl-waits.ts';
 import { reasonText, UNKNOWN_HEALTH_PATH } from '../../../../shared/health/unknown-health.ts';
-import { isEndpointUnsupported } from '../../../../shared/model/api/support.ts';
-import type { HealthCheck } from '../../../../shared/model/catalog.ts';
 import type { UnknownHealth } from '../../../../shared/model/unknown-health.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import { printable } from '../../../cli-runtime/table.ts';
@@ -46,25 +43,6 @@ export const HEALTH_NOT_CURRENT: FindingKind = {
   },
 };
 
-/** @param onAbsent gets the error of a cluster that cannot list them all */
-export async function readUnknownHealth(
-  client: ApiClient,
-  nowMs: number,
-  onAbsent: (error: unknown) => void,
-): Promise<UnknownHealth[]> {
-  try {
-    return (await client.get<UnknownHealth[]>(UNKNOWN_HEALTH_PATH)).filter(({ FromMs }) => FromMs <= nowMs);
-  } catch (error) {
-    if (!isEndpointUnsupported(error)) throw error;
-    onAbsent(error);
-  }
-  // Before 0.7.0, only the waits for a gateway can be found.
-  const checks = await client.get<HealthCheck[]>('/v1/health/state/passing', { filter: 'Type == "ttl"' });
-  return checks.flatMap((check) => {
-    const { Node, ServiceID, ServiceName: Service } = check;
-    const Subject = waitOf(check).awaitedGateway;
-    return Subject === undefined
-      ? []
-      : { Node, Service, ServiceIDs: [ServiceID], Reason: 'gateway', Subject, FromMs: 0 };
-  });
+export async function readUnknownHealth(client: ApiClient, nowMs: number): Promise<UnknownHealth[]> {
+  return (await client.get<UnknownHealth[]>(UNKNOWN_HEALTH_PATH)).filter(({ FromMs }) => FromMs <= nowMs);
 }

@@ -331,7 +331,6 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { versions: ['0.3.0', '', '0.2.0', '0.3.0'] },
     { 'versions-differ': 'agents have the versions unknown, 0.2.0, 0.3.0' },
   ],
-  [{ firstRelease: 'n2 runs 0.1.0' }, { 'incompatible-release': 'n2 runs 0.1.0' }],
   [second({ gauges: { 'state.bytes': 79, 'state.max_bytes': 100 } }), {}],
   [
     second({ gauges: { 'state.bytes': 80, 'state.max_bytes': 100 } }),
@@ -504,8 +503,7 @@ describe('doctor', () => {
     ['a gateway', [], [{ Kind: 'unreported', Gateway: 'n2' }]],
   ])('does not say that all is well if it cannot examine %s, but exits with 0', async (_, pool, body) => {
     const target = await start(server('n1'), pool, {
-      'GET /v1/internal/proconsul/conditions': { status: 404, body: '' },
-      'GET /v1/internal/proconsul/gateway-warnings': { body },
+      'GET /v1/internal/proconsul/conditions': { body },
     });
     const { code, out } = await runCli(['doctor'], target);
     expect([code, out]).toEqual([
@@ -577,15 +575,18 @@ describe('doctor', () => {
   });
 
   test.each([
-    ['internal/proconsul/broken-links', 500, "rpc: can't find method", 'links between agents', '0.4.0'],
-    ['internal/ui/outages', 404, '', 'the health of services', '0.6.0'],
-    ['internal/proconsul/clocks', 404, '', 'the clocks of gateways and remote agents', '0.6.0'],
-    ['internal/ui/unknown-health', 404, '', 'syncers and lost checks', '0.7.0'],
-  ])('names the check that a cluster without %s rules out', async (path, status, body, what, release) => {
+    [
+      'internal/proconsul/broken-links',
+      500,
+      "rpc: can't find method",
+      'links between agents (this needs Proconsul 0.10.0 or later on the agent and on every server)',
+    ],
+    ['internal/ui/outages', 404, '', 'the health of services (Unexpected response code: 404 ())'],
+  ])('names the check that a cluster without %s rules out', async (path, status, body, what) => {
     const old = await start(server('n1'), [], { [`GET /v1/${path}`]: { status, body } });
     expect(await runCli(['doctor'], old)).toMatchObject({
       code: 0,
-      out: `No findings for n1, but this cluster does not support every check.\nNot checked: ${what} (this needs Proconsul ${release} or later on the agent and on every server)\n`,
+      out: `No findings for n1, but this cluster does not support every check.\nNot checked: ${what}\n`,
     });
   });
 
@@ -642,11 +643,11 @@ describe('doctor', () => {
     );
     expect((await runCli(['doctor'], quiet)).out).toBe('All is well with n1.\n');
     expect((await runCli(['doctor', '-load'], quiet)).out).toMatch(/^10.0.0.9 +900.0 /m);
-    const { code, out } = await runCli(['doctor'], await withDelayed(500));
+    const { code, out } = await runCli(['doctor'], await withDelayed(500, true));
     expect([code, out]).toEqual([0, expect.stringMatching(/caller-overload: 10.0.0.9 .*Busiest addresses/s)]);
     const old = await start(server('n1'), [], { 'GET /v1/operator/load': { status: 404, body: '' } });
     expect((await runCli(['doctor'], old)).out).toMatch(
-      /does not support every check\.\nNot checked: the busiest callers .*0\.6\.0/,
+      /does not support every check\.\nNot checked: the busiest callers .*404/,
     );
   });
 

@@ -4,7 +4,12 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
-import { absenceOf, POOL_PATH, reasonOf } from '../../../../shared/model/api/support.ts';
+import {
+  absenceOf,
+  isEndpointUnsupported,
+  POOL_PATH,
+  reasonOf,
+} from '../../../../shared/model/api/support.ts';
 import { type ClusterLoad, LOAD_PATH } from '../../../../shared/model/load.ts';
 import { type ApiClient, createApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
@@ -13,7 +18,6 @@ import { importerState } from '../../../migration/importer-state.ts';
 import { readLeftBehind } from '../../../migration/left-behind.ts';
 import { CLIENT_FLAGS } from '../../client-command.ts';
 import { bool, command as defineCommand, list, text } from '../../command.ts';
-import { describeFirstRelease } from '../../first-release.ts';
 import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
 import { isExpiryError } from './certificates.ts';
@@ -179,7 +183,7 @@ async function collectFacts(
   let lacksChecks = false;
   const skip = (what: string, error: unknown): undefined => {
     unseen.push(`${what} (${reasonOf(error)})`);
-    lacksChecks ||= absenceOf(error) !== undefined;
+    lacksChecks ||= absenceOf(error) !== undefined || isEndpointUnsupported(error);
     if (isClusterFailure(error)) failedChecks.push(what);
   };
   const orSkipped: OrSkipped = (what, work) => work.catch((error: unknown) => skip(what, error));
@@ -196,13 +200,6 @@ async function collectFacts(
     client.get<Member[] | null>('/v1/agent/members'),
     orSkipped('other servers', client.get<PoolAgent[]>(POOL_PATH)),
   ]);
-  const firstRelease = describeFirstRelease(pool ?? []);
-  // 0.1.0 lacks the endpoints behind the other findings.
-  if (firstRelease !== undefined)
-    return {
-      facts: { agents: [], leader, members: members ?? [], versions: [], autopilot: undefined, firstRelease },
-      unseen,
-    };
   const target = await factsOf(client, io, orSkipped);
   const alive = (pool ?? []).filter(({ status }) => status === 'alive');
   const versions = alive.map(({ version = '' }) => version);
@@ -264,10 +261,7 @@ async function collectFacts(
   const unknownHealth =
     leader === ''
       ? undefined
-      : await orSkipped(
-          'heartbeats and syncers',
-          readUnknownHealth(client, io.clock.nowMs(), (error) => skip('syncers and lost checks', error)),
-        );
+      : await orSkipped('heartbeats and syncers', readUnknownHealth(client, io.clock.nowMs()));
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const timed = new Set(readings?.clocks.map(({ name }) => name)).add(target.self.Config.NodeName);
   const agents = [target, ...servers.filter((server) => server !== undefined)];

@@ -98,8 +98,6 @@ export interface ClusterFacts {
   readonly members: readonly Member[];
   /** Versions of the alive agents; '' for an agent that reports none. */
   readonly versions: readonly string[];
-  /** Names the agents that run 0.1.0, if there are any. */
-  readonly firstRelease?: string | undefined;
   /** Disagreements between the catalog and gossip. */
   readonly catalogDrift?: readonly string[] | undefined;
   /** Names of the agents whose catalog updates are refused. */

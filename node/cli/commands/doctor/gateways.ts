@@ -3,9 +3,7 @@
 import { someOf } from '../../../../shared/consumers/describe.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { conditionOf, conditionText } from '../../../../shared/members/conditions.ts';
-import { isEndpointUnsupported } from '../../../../shared/model/api/support.ts';
 import { CERTIFICATE_ERROR_HEADER, TIME_HEADER } from '../../../../shared/model/gateway-status.ts';
-import { GATEWAY_WARNINGS_PATH } from '../../../../shared/model/gateway-warnings.ts';
 import { CONDITIONS_PATH, type GatewayCondition } from '../../../../shared/model/member-report.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import { printable } from '../../../cli-runtime/table.ts';
@@ -33,7 +31,7 @@ export interface QueriedGateway {
   readonly serverError: string | undefined;
 }
 
-/** Needs no agent. @returns undefined for an agent or an older gateway */
+/** Needs no agent. @returns undefined for an agent */
 export async function readQueriedGateway(
   client: ApiClient,
   clock: Clock,
@@ -55,10 +53,7 @@ export async function readQueriedGateway(
 }
 
 export function readGatewayConditions(client: ApiClient): Promise<GatewayCondition[]> {
-  return client.get<GatewayCondition[]>(CONDITIONS_PATH).catch((error: unknown) => {
-    if (!isEndpointUnsupported(error)) throw error;
-    return client.get<GatewayCondition[]>(GATEWAY_WARNINGS_PATH);
-  });
+  return client.get<GatewayCondition[]>(CONDITIONS_PATH);
 }
 
 /** @returns texts for the list of skipped checks */

@@ -14,8 +14,7 @@ export const CALLER_OVERLOAD: FindingKind = {
     '`proconsul doctor -load` shows its token. Fix the program, or stop it with `proconsul acl token delete`. Before you delete a token or block an address, check that it is not that of a proxy, NAT gateway or DNS forwarder: all programs behind it would fail.',
   find: ({ load }: ClusterFacts): string[] =>
     (load?.Addresses ?? [])
-      // A 0.6.0 leader knows only the last interval.
-      .filter(({ Delayed, IsSustained }) => IsSustained ?? Delayed >= SUSTAINED.delayed)
+      .filter(({ IsSustained }) => IsSustained)
       .map(({ Address }) =>
         printable(`${Address || 'a caller'} sends more requests than the cluster can serve`),
       ),

@@ -2,18 +2,12 @@ import { expect, test } from 'vitest';
 import { callerText, failureText, removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { removalText, removedInUse } from '../../../../shared/consumers/removed-services.ts';
 import { randomUuid } from '../../../../shared/env.ts';
-import { fromConsumerReport } from '../../../../shared/members/released-reports.ts';
 import { ConsumerList } from '../../../../shared/model/consumers.ts';
 import { validationError } from '../../../../shared/model/schema.ts';
 import { createAuthorizer } from '../../../acl/authorizer.ts';
 import { TRUSTED } from '../../../acl/caller.ts';
 import { admit } from '../../../rpc/access.ts';
-import {
-  catalogDeregister,
-  catalogRegister,
-  consumersList,
-  consumersReport,
-} from '../../../rpc/endpoints.ts';
+import { catalogDeregister, catalogRegister, consumersList, memberReport } from '../../../rpc/endpoints.ts';
 import { storeToken } from '../../../state/acl.ts';
 import { leaderRecorded } from '../../endpoints/history.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from '../../testing/fake-gossip.ts';
@@ -85,14 +79,12 @@ function leader({ seed = 1, capacity = undefined, ...parts } = {}) {
       storeToken(store.tables, { AccessorID, SecretID: `secret of ${AccessorID}`, ...grants }),
     async report(lookups: object[], rest = {}, source = 'gateway') {
       await env.clock.advanceAsync(1);
-      await reports.receive(
-        source,
-        fromConsumerReport({
-          ...REPORT,
-          lookups: lookups.map((each) => ({ ...LOOKUP, sinceMs: env.clock.monotonicMs(), ...each })),
-          ...rest,
-        }),
-      );
+      const { name, ...counts } = {
+        ...REPORT,
+        lookups: lookups.map((each) => ({ ...LOOKUP, sinceMs: env.clock.monotonicMs(), ...each })),
+        ...rest,
+      };
+      await reports.receive(source, { name, counts });
     },
     async list(service = 'web', caller = TRUSTED) {
       const list = await consumers.list(service, caller);
@@ -254,7 +246,7 @@ test('an agent reports only for itself, and a gateway with the permission that i
   const send =
     (source: string, ...rules: string[]) =>
     () =>
-      admit(consumersReport.name, { source, report: { name: 'n1' } }, callerWith(...rules), {
+      admit(memberReport.name, { source, report: { name: 'n1' } }, callerWith(...rules), {
         nodeName: () => undefined,
       });
   expect(send('agent', 'node:n1:write')).not.toThrow();

@@ -22,7 +22,6 @@ import { Disagreements } from './disagreements.ts';
 import { GatewayPaths } from './gateway-paths.ts';
 import { Homecomings } from './homecomings.ts';
 import { HostView } from './host-view.ts';
-import { COORDINATION_LEVEL } from './hosts.ts';
 import { type FindingChange, LinkFindings } from './link-findings.ts';
 import { LiveMover } from './live-mover.ts';
 import { Mailboxes } from './mailboxes.ts';
@@ -40,8 +39,6 @@ export class FloatingCoordinator {
   readonly #homecomings: Homecomings;
   readonly #opinions: Opinions;
   readonly #stops: (() => void)[] = [];
-  /** The cluster's protocol level at the last tick. */
-  #level = 0;
 
   constructor(context: LeaderContext) {
     const findings = new LinkFindings();
@@ -63,7 +60,6 @@ export class FloatingCoordinator {
     const { context, hosts, mailboxes } = this.#parts;
     const { clock } = context.env;
     this.#opinions.start();
-    this.#level = clusterLevel(context.tables());
     const timers = [
       repeat(clock, LEADER_TICK_MS, () => this.#tick()),
       repeat(clock, PRUNE_MS, () => mailboxes.prune()),
@@ -113,22 +109,18 @@ export class FloatingCoordinator {
   }
 
   #tick(): void {
-    const { context, findings, hosts, mailboxes } = this.#parts;
+    const { context, findings, hosts } = this.#parts;
     const nowMs = context.env.clock.monotonicMs();
     const tables = context.tables();
     hosts.invalidate();
-    // Agents learn the level from their next response.
-    if (clusterLevel(tables) !== this.#level) mailboxes.flushAll();
-    this.#level = clusterLevel(tables);
-    const isCoordinating = this.#level >= COORDINATION_LEVEL;
-    for (const member of isCoordinating ? context.lan.members() : [])
+    for (const member of context.lan.members())
       if (member.status === 'alive' && ISOLATED_TAG in member.tags) findings.isolated(member.name, nowMs);
     for (const change of findings.tick(nowMs)) {
       void this.#report(change);
       if (change.finding.Kind === 'leader-unreachable' && !change.isResolved)
         void this.#balancer.moveAllFrom(change.finding.Node);
     }
-    if (!isCoordinating || tables.floating.size === 0) return;
+    if (tables.floating.size === 0) return;
     this.#homecomings.tick();
     this.#balancer.tick();
   }

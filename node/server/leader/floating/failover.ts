@@ -7,13 +7,12 @@ import type { GossipMember } from '../../../gossip/types.ts';
 import { floatingAssign, floatingList, floatingResults } from '../../../rpc/endpoints.ts';
 import { currentParts } from '../../../state/catalog/floating-records.ts';
 import { BULK_THRESHOLD } from '../../../state/change.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
 import type { LeaderContext } from '../leader-context.ts';
-import { homesOf, hostsOf, isHost, MACHINE_CHECKS_LEVEL, machineOf, successors } from './hosts.ts';
+import { homesOf, hostsOf, isHost, machineOf, successors } from './hosts.ts';
 
 /** Maximum candidates tried per service. ID conflicts on more agents than this are implausible. */
 const MAX_TRIES = 8;
@@ -119,8 +118,6 @@ export class Failover {
   /** Makes the checks critical that only the departed agent's machine can run. Their output keeps other machines from running them. */
   async #suspendMachineChecks(places: readonly FloatingPlace[]): Promise<void> {
     const tables = this.#options.tables();
-    // A leader of an earlier release would never bring the service back.
-    if (clusterLevel(tables) < MACHINE_CHECKS_LEVEL) return;
     const hosts = hostsOf(this.#options.lan.members(), this.#options, tables);
     for (const [node, hosted] of Map.groupBy(places, (place) => place.node)) {
       const address = tables.nodes.get(nameKey(node))?.node.Address;

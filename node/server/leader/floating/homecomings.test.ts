@@ -7,7 +7,6 @@ import {
   sessionDestroy,
 } from '../../../rpc/endpoints.ts';
 import { HTTP_ADDRESS_TAG } from '../../../rpc/server-members.ts';
-import { raiseClusterLevel } from '../../../state/cluster-level.ts';
 import { clientTags, FakeLan, fakeMember } from '../../testing/fake-gossip.ts';
 import { Harness } from '../../testing/harness.ts';
 import { fakeLeaderContext } from '../../testing/leader-context.ts';
@@ -78,21 +77,18 @@ test('a drain moves it to its machine despite the session', () => {
   expect(tried()).toEqual(['home']);
 });
 
-test('a service moves to its machine only from protocol level 9', () => {
-  const { members, tables, tried } = clusterWith('away', 8);
+test('a service moves to its machine even if that is a server', () => {
+  const { members, tried } = clusterWith('away', 9);
   // Balance alone never moves a service from a client agent to a server.
   members[0].tags.role = 'consul';
-  expect(tried()).toEqual([]);
-  raiseClusterLevel(tables, 9);
   expect(tried()).toEqual(['home']);
 });
 
-test.each([
-  [8, 'passing'],
-  [9, 'critical'],
-])("at protocol level %i, the check is %s after its machine's agent fails", async (level, Status) => {
-  const { context, harness, members } = clusterWith('home', level);
+test("the check is critical after its machine's agent fails", async () => {
+  const { context, harness, members } = clusterWith('home', 9);
   members[0].status = 'failed';
   expect(await new Failover(context, () => undefined).clear('home')).toBe('clear');
-  expect(harness.value(healthNodeChecks, { node: 'away', filter: '' })).toMatchObject([{ Status }]);
+  expect(harness.value(healthNodeChecks, { node: 'away', filter: '' })).toMatchObject([
+    { Status: 'critical' },
+  ]);
 });

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { betterHosts, successors, witnesses } from './hosts.ts';
+import { fakeMember } from '../../testing/fake-gossip.ts';
+import { Harness } from '../../testing/harness.ts';
+import { betterHosts, hostsOf, successors, witnesses } from './hosts.ts';
 
 const host = (name, traits) => ({
   name,
@@ -18,6 +20,14 @@ const on = (node, definition = { TCP: 'x:1' }, Address = '192.0.2.1') => ({
 });
 const names = (hosts) => hosts.map(({ name }) => name).join(' ');
 const SCRIPT = { ScriptArgs: ['true'] };
+
+test('an agent that the servers refuse as outdated gets no service', () => {
+  const members = ['8', '9'].map((pc_level) =>
+    fakeMember(`c${pc_level}`, { dc: 'dc1', pc_level, pc_http: '127.0.0.1:1' }),
+  );
+  const hosts = hostsOf(members, { datacenter: 'dc1' }, new Harness().store.tables);
+  expect(names(successors(on('gone'), hosts))).toBe('c9');
+});
 
 test('a service leaves a server for a client agent, and then stays', () => {
   const hosts = [host('s1'), host('c1')];
@@ -76,17 +86,6 @@ test("a check of localhost runs only on its agent's machine or the service's", (
   expect(names(witnesses(record, { TCP: ':80' }, 0, hosts))).toBe('c2 s2');
   expect(witnesses(record, { TCP: '192.0.2.1:80' }, 0, hosts)).toHaveLength(3);
   expect(names(betterHosts(record, 'none', hosts))).not.toContain('c1');
-});
-
-test('an agent that would ignore status codes neither gets nor witnesses their check, and gives it up', () => {
-  const check = { HTTP: 'http://x/', PassingStatusCodes: [401] };
-  const hosts = [host('c1'), host('c2'), host('s1', { knowsStatusCodes: true })];
-  const choices = (record) =>
-    [successors(record, hosts), witnesses(record, check, 0, hosts), betterHosts(record, 'none', hosts)].map(
-      names,
-    );
-  expect(choices(on('s1', check))).toEqual(['', '', '']);
-  expect(choices(on('c1', check))).toEqual(['s1', 's1', 's1']);
 });
 
 describe('a check of a container or unit', () => {

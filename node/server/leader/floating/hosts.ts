@@ -1,33 +1,18 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
-import { extendedKeys, META_KEYS_LEVEL } from '../../../../shared/catalog/meta-keys.ts';
 import { byRendezvous } from '../../../../shared/floating/rendezvous.ts';
 import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
 import { isMachineCheck, machineAt } from '../../../../shared/instances/machine-checks.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
-import { namesStatusCodes, STATUS_CODES_LEVEL } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
-import {
-  DRAIN_TAG,
-  hasHttpApi,
-  ISOLATED_TAG,
-  memberLevel,
-  SCRIPTS_TAG,
-} from '../../../rpc/server-members.ts';
+import { hasHttpApi, ISOLATED_TAG, SCRIPTS_TAG, takesNoFloating } from '../../../rpc/server-members.ts';
 import { passes } from '../../../state/catalog/checks.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { type HostRestriction, mayHost } from '../../floating-hosts.ts';
 import { localAliasOf, type Pin } from './pins.ts';
-
-/** The protocol level of second opinions, heartbeat relay and rebalancing. */
-export const COORDINATION_LEVEL = 4;
-
-/** The protocol level from which every possible leader keeps a check of a container or unit on its machine. */
-export const MACHINE_CHECKS_LEVEL = 9;
 
 /** Hashing costs time per agent, so a large pool offers only this many witnesses per attempt. */
 const MAX_WITNESS_POOL = 64;
@@ -38,7 +23,7 @@ export interface Host {
   readonly key: string;
   readonly address: string;
   readonly isServer: boolean;
-  /** It has opted out of floating services, is not in `floating_hosts`, or is in maintenance mode. */
+  /** It has opted out of floating services, is not in `floating_hosts`, is in maintenance mode, or is too old. */
   readonly isDraining: boolean;
   /** It is about to stop. Unlike a drain, that moves no pinned service. */
   readonly isStopping: boolean;
@@ -47,11 +32,6 @@ export interface Host {
   /** It reports that it cannot reach the leader. */
   readonly isIsolated: boolean;
   readonly runsScripts: boolean;
-  readonly knowsStatusCodes: boolean;
-  /** It runs a service with extended Meta keys, but refuses its next registration. */
-  readonly refusesMetaKeys?: boolean;
-  /** It is no service's home, because the cluster is below `MACHINE_CHECKS_LEVEL`. */
-  readonly isNeverHome?: boolean;
 }
 
 /** A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways. */
@@ -64,7 +44,6 @@ export function hostsOf(
   settings: HostRestriction & { readonly datacenter: string },
   tables: Tables,
 ): Host[] {
-  const isNeverHome = clusterLevel(tables) < MACHINE_CHECKS_LEVEL;
   return members
     .filter((member) => isHost(member, settings.datacenter))
     .map((member) => ({
@@ -72,20 +51,17 @@ export function hostsOf(
       key: nameKey(member.name),
       address: member.address,
       isServer: member.tags.role === 'consul',
-      isDraining: DRAIN_TAG in member.tags || !mayHost(settings, member.name),
+      isDraining: takesNoFloating(member) || !mayHost(settings, member.name),
       isStopping: false,
       isHealthy: tables.nodes.get(nameKey(member.name))?.checks.every(passes) ?? false,
       isIsolated: ISOLATED_TAG in member.tags,
       runsScripts: SCRIPTS_TAG in member.tags,
-      knowsStatusCodes: memberLevel(member) >= STATUS_CODES_LEVEL,
-      refusesMetaKeys: memberLevel(member) < META_KEYS_LEVEL,
-      isNeverHome,
     }));
 }
 
 /** Where a failed agent's service may go, best first. Any willing agent is better than none. */
 export function successors(record: FloatingRecord, hosts: readonly Host[]): Host[] {
-  const willing = othersThan(record, capable(record, hosts)).filter(({ isDraining }) => !isDraining);
+  const willing = othersThan(record, hosts).filter(({ isDraining }) => !isDraining);
   const homes = homesOf(record, willing);
   return preferring((host) => homes.includes(host), preferring(fitFor(record), ranked(record, willing)));
 }
@@ -101,9 +77,9 @@ export function homesOf(record: FloatingRecord, hosts: readonly Host[]): Host[] 
   const machine = machineOf(record);
   if (machine === undefined) return [];
   const [own, needsScripts] = [nameKey(record.node), hasScript(record)];
-  return capable(record, hosts).filter(
-    ({ address, isDraining, isNeverHome, key, runsScripts }) =>
-      !isNeverHome && address === machine && (runsScripts || !needsScripts) && (!isDraining || key === own),
+  return hosts.filter(
+    ({ address, isDraining, key, runsScripts }) =>
+      address === machine && (runsScripts || !needsScripts) && (!isDraining || key === own),
   );
 }
 
@@ -124,7 +100,7 @@ export function witnesses(
 ): Host[] {
   const isScript = Boolean(definition.ScriptArgs?.length);
   const homes = isMachineCheck(definition) ? homesOf(record, hosts) : [];
-  const able = othersThan(record, homes.length > 0 ? homes : capable(record, hosts))
+  const able = othersThan(record, homes.length > 0 ? homes : hosts)
     .filter(probesSameTargets(record, [definition], hosts))
     .filter(({ isDraining, runsScripts }) => !isDraining && (runsScripts || !isScript));
   const pool =
@@ -139,8 +115,7 @@ export function betterHosts(record: FloatingRecord, pin: Pin, hosts: readonly Ho
   const current = hosts.find(({ key }) => key === nameKey(record.node));
   if (current === undefined) return [];
   const order = destinations(record, pin, hosts);
-  const isMisplaced = capable(record, [current]).length === 0 || isAwayFromHome(record, hosts);
-  if (isMisplaced || !fitFor(record)(current)) return order;
+  if (isAwayFromHome(record, hosts) || !fitFor(record)(current)) return order;
   return order.slice(0, order.indexOf(current));
 }
 
@@ -152,11 +127,11 @@ export function destinations(record: FloatingRecord, pin: Pin, hosts: readonly H
   const current = hosts.find(({ key }) => key === nameKey(record.node));
   if (current === undefined || (pin === 'session' && !current.isDraining)) return [];
   const homes = homesOf(record, hosts);
-  if (homes.length === 0) return equivalents(record, pin, current, capable(record, hosts), hosts);
+  if (homes.length === 0) return equivalents(record, pin, current, hosts, hosts);
   if (homes.includes(current)) return equivalents(record, pin, current, homes, hosts);
   if (fitFor(record)(current)) return ranked(record, homes);
   // Its home may refuse it, for example because it has another service with that ID.
-  const others = capable(record, hosts).filter((host) => !homes.includes(host));
+  const others = hosts.filter((host) => !homes.includes(host));
   return [...ranked(record, homes), ...equivalents(record, pin, current, others, hosts)];
 }
 
@@ -183,19 +158,11 @@ function equivalents(
   );
 }
 
-/** Omits the agents that would misjudge a check, and might then deregister a healthy service. */
-function capable({ parts }: FloatingRecord, hosts: readonly Host[]): readonly Host[] {
-  return namesStatusCodes(parts) ? hosts.filter(({ knowsStatusCodes }) => knowsStatusCodes) : hosts;
-}
-
 /** Whether an agent can take the service without changing its health. */
 function fitFor(record: FloatingRecord): (host: Host) => boolean {
   const needsScripts = hasScript(record);
-  const hasKeys = () => record.parts.some(({ service }) => extendedKeys(service.Meta).length > 0);
-  return ({ isDraining, isHealthy, isIsolated, isStopping, refusesMetaKeys, runsScripts }) => {
-    if (refusesMetaKeys && hasKeys()) return false;
-    return !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !needsScripts);
-  };
+  return ({ isDraining, isHealthy, isIsolated, isStopping, runsScripts }) =>
+    !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !needsScripts);
 }
 
 function hasScript({ parts }: FloatingRecord): boolean {

@@ -108,11 +108,6 @@ export class Mailboxes {
     return mailbox.poll !== undefined || this.#env.clock.monotonicMs() - mailbox.lastResponseMs < REPOLL_MS;
   }
 
-  /** Ends every waiting poll. */
-  flushAll(): void {
-    for (const mailbox of this.#mailboxes.values()) this.#scheduleFlush(mailbox);
-  }
-
   /** Drops the mailboxes of agents that no longer poll. */
   prune(): void {
     for (const [key, { tasks }] of this.#mailboxes)

@@ -12,7 +12,6 @@ import {
   rosterEntry,
   storeRosterEntry,
 } from '../../../state/cluster/gateway-roster.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
 import type { RosterEntry } from '../../../state/records.ts';
 import { logCommand } from '../../commands/commands.ts';
 import { UUID } from '../../endpoints/free-id.ts';
@@ -37,7 +36,6 @@ type Mode = RosterEntry['mode'];
 /** With `from`, it undoes no concurrent report. */
 export const rosterChanged = logCommand(
   'gateway-roster',
-  6,
   ({ tables }, { from, mode, name, state }: { from?: State; mode?: Mode; name: string; state: State }) => {
     const before = rosterEntry(tables, name);
     if (from !== undefined && before?.state !== from) return;
@@ -94,8 +92,7 @@ export class GatewayRoster {
     else if (entry === undefined) {
       this.#joinedMs.set(name, this.#ledMs);
       const mayReplace = tables().gatewayRoster.size > 0 && !isEmbedded(name, mode);
-      const stored = mode && clusterLevel(tables()) >= 7 && { mode };
-      await propose(rosterChanged({ name, state: mayReplace ? 'new' : 'up', ...stored }));
+      await propose(rosterChanged({ name, state: mayReplace ? 'new' : 'up', ...(mode && { mode }) }));
     } else if (isSilent(entry.state)) await propose(rosterChanged({ name, state: 'up' }));
     this.start();
   }
