@@ -4,6 +4,7 @@ import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { expect, test } from 'vitest';
 import { withSlashes } from '../../shared/testing/platform.ts';
+import { RELEASES } from '../releases.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: ROOT }).map(withSlashes);
@@ -86,12 +87,10 @@ test('only the pages about upgrades, storage and measurements name a release', (
   const allowed = [
     'CHANGELOG.md',
     'docs/operate/upgrading.md',
-    'docs/reference/earlier-releases.md',
     'docs/internals/storage.md',
     'docs/reference/performance.md',
   ];
-  const releases = captures(proseOf('CHANGELOG.md'), /^## \[?(\d+\.\d+\.\d+)/gm);
-  expect(releases).toContain('0.3.0');
+  const releases = [...Object.keys(RELEASES), ...captures(proseOf('CHANGELOG.md'), /^## (\d+\.\d+\.\d+)/gm)];
   const mentions = PAGES.filter((page) => !allowed.includes(page)).flatMap((page) =>
     captures(proseOf(page), /(\d+(?:\.\d+)+)/g)
       .filter((number) => releases.includes(number))
