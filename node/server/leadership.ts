@@ -14,7 +14,7 @@ const RESUMED_PER_TURN = 64;
 
 export interface LastContact {
   /**
-   * The age of this server's state in milliseconds, 0 on the leader. Undefined if it must not serve reads: it has not
+   * The age of this server's state in milliseconds, 0 under the leader's lease. Undefined if it must not serve reads: it has not
    * been current since the start, or is unfit.
    */
   readonly ms: number | undefined;
@@ -103,6 +103,18 @@ export class Leadership {
   }
 
   /**
+   * Confirms that this server has led at some time since the call, so that its state has every write acknowledged before.
+   * A frozen or cut-off leader would otherwise respond from a state that its successor has changed.
+   *
+   * @throws ConsulError `not-leader`
+   */
+  async confirm(): Promise<void> {
+    // A follower passes the barrier too. Whatever fails it, nothing has been done, so the caller may retry.
+    await this.#raft.readBarrier().catch(() => Promise.reject(notLeader()));
+    if (!this.#isReady) throw notLeader();
+  }
+
+  /**
    * Waits until this server has applied all committed entries, or has failed to in time. Never rejects.
    *
    * @returns undefined on a ready leader, and while no leader is known
@@ -117,7 +129,7 @@ export class Leadership {
 
   contact(): LastContact {
     if (!this.#isFit) return { ms: undefined, knownLeader: false };
-    if (this.#isReady) return { ms: 0, knownLeader: true };
+    if (this.canReadUnderLease()) return { ms: 0, knownLeader: true };
     const nowMs = this.#env.clock.monotonicMs();
     const ageMs = nowMs - this.#contactAtMs;
     if (ageMs <= CONTACT_CACHE_MS) {

@@ -145,11 +145,13 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       floating().gatewayHeard(report);
       return true as const;
     }),
-    operation(floatingDrain, true, ({ node }) =>
-      floating()
-        .drain(node)
-        .then(() => true as const),
-    ),
+    operation(floatingDrain, true, async ({ node }) => {
+      const coordinator = floating();
+      await coordinator.drain(node);
+      // Its moves fail once the term has ended, so the next leader must make them.
+      if (floating() !== coordinator) throw notLeader();
+      return true as const;
+    }),
     operation(floatingHandOver, true, async ({ node }) => {
       await floating().handOver(node);
       return true as const;

@@ -246,7 +246,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a follower shows an entry that the leader has not applied yet',
     caughtBy: /read order|linearizability/,
-    from: 23,
+    from: 35,
     within: 30,
     edits: [
       {
@@ -261,7 +261,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a gateway reports that nothing was changed after losing the response to an idempotent write',
     caughtBy: /false denial/,
-    from: 11,
+    from: 55,
     within: 60,
     edits: [
       {
@@ -399,7 +399,7 @@ export const BUGS: readonly Bug[] = [
     name: 'shared-read-too-old',
     simulator: 'world',
     what: 'a gateway coalesces a read with one that started earlier',
-    caughtBy: /linearizability|watch/,
+    caughtBy: /linearizability|read order|watch/,
     within: 100,
     edits: [
       SLOW_GATEWAY_RESPONSES,

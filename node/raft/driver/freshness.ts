@@ -1,5 +1,6 @@
 /** Measures how old a server's applied state is. A heartbeat alone proves only that the leader is alive. */
 
+import { quorumContactMs } from '../core/leader.ts';
 import type { CoreState } from '../core/state.ts';
 import type { LogIndex, Term } from '../types.ts';
 
@@ -46,8 +47,10 @@ export class Freshness {
 
   /** Call after each turn. */
   update(state: Readonly<CoreState>, appliedIndex: LogIndex): void {
-    if (state.leadership !== undefined && appliedIndex >= state.leadership.firstIndex)
-      this.#currentAtMs = state.nowMs;
+    const { leadership } = state;
+    // Another server may have led since a quorum last followed this one.
+    if (leadership !== undefined && appliedIndex >= leadership.firstIndex)
+      this.#currentAtMs = Math.max(quorumContactMs(state, leadership), leadership.electedAtMs);
     for (let next = this.#pending[0]; next && next.index <= appliedIndex; next = this.#pending[0]) {
       this.#pending.shift();
       // An index from an earlier term is only a lower bound of the commit index.

@@ -168,6 +168,8 @@ export class ReadPath {
     if (!leadership.isLeader) throw notLeader();
     if (call.consistency === 'consistent' || !leadership.canReadUnderLease()) await this.#barrier();
     const live = this.#options.liveReads.get(call.name);
+    // The barrier also passes after a step-down, when the leader's reports are gone.
+    if (!leadership.isLeader) throw notLeader();
     if (live !== undefined) return this.#live(live, call, leaderMeta(LIVE_INDEX));
     const cached = await this.#evaluate(call, true);
     return replyOf(call, cached, leaderMeta(cached.index));

@@ -171,6 +171,8 @@ export class WritePath {
     // Validation reads the state, so a new leader must first apply all committed entries.
     if (!leadership.isReady) await this.#untilReady();
     if (!leadership.isReady) throw notLeader();
+    // Renewals, heartbeats, refusals and writes that change nothing get their response without a log entry.
+    if (!leadership.canReadUnderLease()) await leadership.confirm();
     const keyed = this.#keyedRequest(write);
     const skipsAuthorization = guard === undefined || token === undefined || isOpen(name);
     let caller: Caller | undefined;
