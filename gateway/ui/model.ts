@@ -328,7 +328,11 @@ export function readChecks(json: unknown): Check[] {
       type: text(row.Type),
       interval: text(row.Interval),
       notes: text(row.Notes),
-      end: maintenanceEndOf({ CheckID: text(row.CheckID), Output: text(row.Output) }),
+      end: maintenanceEndOf({
+        CheckID: text(row.CheckID),
+        Output: text(row.Output),
+        MaintenanceEnd: text(row.MaintenanceEnd),
+      }),
       output: text(row.Output),
       node: text(row.Node),
       serviceId: text(row.ServiceID),

@@ -16,8 +16,8 @@ export function machineAt(address: string): string | undefined {
 }
 
 /**
- * The output of such a check while its machine has no agent. The leader writes it, and other machines' agents do not run
- * a check that has it. It is stored state, so the text must not change.
+ * The output of such a check while its machine has no agent. The leader writes it. 0.10.0 lacks `awaitsMachine`, and
+ * recognizes the text instead.
  */
 export function absentMachineOutput(address: string): string {
   return `Only the agent at ${address} can run this check, and it has failed, left or stopped hosting floating services.`;

@@ -325,6 +325,9 @@ const check = {
   Timeout: text('The time limit of one probe as a Go duration, or empty.', SINCE_1_16),
   ExposedPort: int('The port on which a proxy exposes the check, or 0.', SINCE_1_16),
   Definition: HealthCheckDefinition,
+  MaintenanceEnd: optional(
+    text("Only in maintenance with an end: that time, in RFC 3339. Proconsul's extension.", { level: 10 }),
+  ),
 };
 
 export const HealthCheck = struct(

@@ -111,14 +111,24 @@ export const AliasedInstance = struct(
 );
 export type AliasedInstance = Static<typeof AliasedInstance>;
 
-export const TtlWait = struct('Why a TTL check does not show the status that its heartbeats would give it.', {
-  awaitedGateway: optional(
-    text('The TTL has expired while this gateway is down. Empty if the gateway is unknown.'),
-  ),
-  suspendedStatus: optional(
-    choice('The instance has crashed, and an open port restores this status.', 'passing', 'warning'),
-  ),
-});
+export const AWAITS_MACHINE_LEVEL = 10;
+
+export const TtlWait = struct(
+  'Why a check does not show the status that its heartbeats or probes would give it.',
+  {
+    awaitedGateway: optional(
+      text('The TTL has expired while this gateway is down. Empty if the gateway is unknown.'),
+    ),
+    suspendedStatus: optional(
+      choice('The instance has crashed, and an open port restores this status.', 'passing', 'warning'),
+    ),
+    awaitsMachine: optional(
+      bool("Only the agent at the service's address can run the check, and there is none.", {
+        level: AWAITS_MACHINE_LEVEL,
+      }),
+    ),
+  },
+);
 export type TtlWait = Static<typeof TtlWait>;
 
 const StoredWait = struct('', {

@@ -6,6 +6,8 @@ import type { HealthCheck } from './catalog.ts';
 import { isMaintenanceCheck } from './instance-state.ts';
 
 export const TIMED_MAINTENANCE_LEVEL = 9;
+/** Below this level, servers store the end only in the check's output. */
+export const END_FIELD_LEVEL = 10;
 
 /** With `for`, it means `true`. Consul and earlier agents would ignore `for`, but they refuse this value of `enable`. */
 export const TEMPORARILY = 'temporarily';
@@ -18,7 +20,8 @@ export const NEEDS_ENABLE = 'The parameter for needs enable=true.';
 export const STAYS_WITHOUT_END =
   'It is already in maintenance without an end, which "for" does not change. End it with enable=false.';
 
-const OUTPUT = /^Maintenance ends at (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)$/;
+/** The only record of the end in a check that 0.10.0 has written or passed on. */
+const OUTPUT_OF_0_10 = /^Maintenance ends at (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)$/;
 
 /** @returns the query of a maintenance request @param forMs undefined for maintenance without an end */
 export function maintenanceQuery(enable: boolean, forMs?: number): { enable: string; for?: string } {
@@ -50,19 +53,26 @@ export function parseMaintenanceMs(text: string): number {
   );
 }
 
-/**
- * The output of the maintenance check. The catalog, placements and agents' files all carry it, and earlier releases take
- * such a check for maintenance without an end. Servers call this while they apply the log, so it must not change.
- */
-export function endOutput(endMs: number): string {
-  return `Maintenance ends at ${new Date(Math.ceil(endMs / 1000) * 1000).toISOString().replace('.000', '')}`;
+/** The fields that give a maintenance check its end. 0.10.0 reads only the output, and replicas must write the same one. */
+export function endFields(endMs: number): { Output: string; MaintenanceEnd: string } {
+  const MaintenanceEnd = new Date(Math.ceil(endMs / 1000) * 1000).toISOString().replace('.000', '');
+  return { Output: `Maintenance ends at ${MaintenanceEnd}`, MaintenanceEnd };
 }
 
 /** @returns RFC 3339, or undefined unless this is maintenance with an end */
 export function maintenanceEndOf(
-  check: Pick<HealthCheck, 'CheckID' | 'Output'> | undefined,
+  check: Pick<HealthCheck, 'CheckID' | 'Output' | 'MaintenanceEnd'> | undefined,
 ): string | undefined {
-  return check && isMaintenanceCheck(check) ? OUTPUT.exec(check.Output)?.[1] : undefined;
+  if (check === undefined || !isMaintenanceCheck(check)) return undefined;
+  return check.MaintenanceEnd || OUTPUT_OF_0_10.exec(check.Output)?.[1];
+}
+
+/** The check as 0.10.0 knows it. */
+export function withoutEndField<Check extends Pick<HealthCheck, 'MaintenanceEnd'>>({
+  MaintenanceEnd: _,
+  ...check
+}: Check): Omit<Check, 'MaintenanceEnd'> {
+  return check;
 }
 
 /** The duration with which a copy gets the same end, to which it is rounded up. ≤ 0 once that has come. */

@@ -11,7 +11,7 @@ import { idOf } from '../instances/canonical-definition.ts';
 import type { Node as CatalogNode, HealthEntry, NodeWithServiceList } from '../model/catalog.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
 import type { KvEntry } from '../model/kv.ts';
-import { remainingMs } from '../model/timed-maintenance.ts';
+import { remainingMs, withoutEndField } from '../model/timed-maintenance.ts';
 import { UNDO_KINDS } from '../model/undo.ts';
 import { otherHostText, readJson, type UndoStep } from './plan.ts';
 import { checksToRestore, hasOtherHost } from './values.ts';
@@ -161,7 +161,10 @@ async function restoreEntry(
     const present = current?.Checks.find(({ CheckID }) => CheckID === check.CheckID);
     const { Status, Output } = present ?? check;
     return {
-      Check: { Verb: 'cas', Check: { ...check, Status, Output, ModifyIndex: present?.ModifyIndex ?? 0 } },
+      Check: {
+        Verb: 'cas',
+        Check: { ...withoutEndField(check), Status, Output, ModifyIndex: present?.ModifyIndex ?? 0 },
+      },
     };
   });
   await transact(send, [{ Service: { Verb: 'cas', Node, Service } }, ...checks]);
@@ -181,7 +184,9 @@ async function restoreNode(
   const ID = (await claimId(send, wanted.Node, nodes)) ? wanted.Node.ID : (current?.Node.ID ?? '');
   await transact(send, [
     { Node: { Verb: 'cas', Node: { ...wanted.Node, ID, ModifyIndex: current?.Node.ModifyIndex ?? 0 } } },
-    ...checks.map((check) => ({ Check: { Verb: 'cas', Check: { ...check, ModifyIndex: 0 } } })),
+    ...checks.map((check) => ({
+      Check: { Verb: 'cas', Check: { ...withoutEndField(check), ModifyIndex: 0 } },
+    })),
   ]);
   return wanted.Node;
 }

@@ -15,6 +15,7 @@ import {
 } from '../../rpc/endpoints.ts';
 import { adoptLastStatuses, isPlaceholder } from '../local/damaged-checks.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
+import { sendChecks } from '../local/maintenance.ts';
 import { isSameNode } from '../local/same.ts';
 import { CheckReports } from './check-reports.ts';
 import { isRegistration, type Operation } from './core.ts';
@@ -184,7 +185,13 @@ export class CatalogRequests {
 
   #sendReport(report: CheckReport): Promise<CheckReportOutcome> {
     return this.#call(this.#ownToken(), (call) =>
-      this.#options.backend.write(catalogReportChecks, report, call),
+      sendChecks((form) =>
+        this.#options.backend.write(
+          catalogReportChecks,
+          { ...report, Checks: report.Checks.map(form) },
+          call,
+        ),
+      ),
     );
   }
 
@@ -218,11 +225,15 @@ export class CatalogRequests {
     if (isService ? record === undefined : checks.length === 0) return;
     // Without the setting, a file can have given extended keys only to a sidecar, whose Meta was not validated.
     const isAccepted = record?.source === 'api' || this.#options.extendedMetaKeys;
-    const request = {
-      ...registerRequest(node, record?.service, checks, withNode, this.#fence(operation.service)),
-      ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
-    };
-    await backend.write(catalogRegister, request, call);
+    const fence = this.#fence(operation.service);
+    const request = await sendChecks(async (form) => {
+      const sent = {
+        ...registerRequest(node, record?.service, checks.map(form), withNode, fence),
+        ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
+      };
+      await backend.write(catalogRegister, sent, call);
+      return sent;
+    });
     if (record?.formerToken === undefined) return;
     await this.#options.onEditSynced(
       record,

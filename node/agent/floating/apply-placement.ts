@@ -96,7 +96,8 @@ function applyCheck(
   const current = definition === null ? undefined : upgradedCheck(definition);
   const awaitsMachine =
     isMachineCheck(definition) &&
-    check.Output === absentMachineOutput(service.Address) &&
+    // 0.10.0 stored only the output.
+    (stored.awaitsMachine ?? check.Output === absentMachineOutput(service.Address)) &&
     machineAt(service.Address) !== machineAt(options.advertiseAddress);
   const problem = awaitsMachine ? check.Output : current && unrunnableReason(options, current, check.CheckID);
   const runs = problem === undefined ? current : undefined;
@@ -116,7 +117,7 @@ function applyCheck(
   const record: CheckRecord = {
     check: wanted,
     definition: runs,
-    ...(problem !== undefined && { forbidden: current }),
+    ...(problem !== undefined && { forbidden: current, awaitsMachine }),
     token: runs?.Token || token,
     source: 'api',
     criticalSinceMs:

@@ -8,6 +8,7 @@ import type {
 } from '../../../shared/model/floating.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import { floatingChecks, floatingDeregister, floatingRegister } from '../../rpc/endpoints.ts';
+import { sendChecks } from '../local/maintenance.ts';
 
 export class PlacementWriter {
   readonly #backend: Backend;
@@ -23,10 +24,15 @@ export class PlacementWriter {
     needsUniqueChecks = false,
   ): Promise<PlacedService> {
     const args = { ...registration, ...(needsUniqueChecks && { needsUniqueChecks }) };
-    return withOwnParts(
-      await this.#backend.write(floatingRegister, args, options).catch(asAmbiguous),
-      registration,
-    );
+    // An orphan may be in maintenance.
+    const placed = sendChecks((form) => {
+      const parts = args.parts.map((part) => ({
+        ...part,
+        checks: part.checks.map((each) => ({ ...each, check: form(each.check) })),
+      }));
+      return this.#backend.write(floatingRegister, { ...args, parts }, options);
+    });
+    return withOwnParts(await placed.catch(asAmbiguous), registration);
   }
 
   /** @throws ConsulError 400 if a check ID is taken */

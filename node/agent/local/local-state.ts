@@ -45,6 +45,8 @@ export interface CheckRecord {
   readonly definition: CheckDefinition | undefined;
   /** The definition of a floating check that this agent may not run. */
   readonly forbidden?: CheckDefinition | undefined;
+  /** It may not, because only another machine's agent can, and there is none. */
+  readonly awaitsMachine?: boolean;
   readonly token: string;
   /** Token of the last TTL update, which may outlive the registering token. Not persisted. */
   readonly updateToken?: string;

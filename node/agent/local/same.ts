@@ -3,7 +3,7 @@
 import { HealthCheck, INDEXES, type Locality, type Node, Service } from '../../../shared/model/catalog.ts';
 
 const SERVICE_FIELDS = compared(Service.fields, 'PeerName');
-const CHECK_FIELDS = compared(HealthCheck.fields, 'Node', 'Output', 'ServiceTags');
+const CHECK_FIELDS = compared(HealthCheck.fields, 'Node', 'Output', 'MaintenanceEnd', 'ServiceTags');
 
 /** Compares all fields except indexes. Null, absent and empty are equal, and tag order matters. */
 export function isSameService(a: Service, b: Service): boolean {
@@ -21,7 +21,7 @@ export function isSameCheck(a: HealthCheck, b: HealthCheck, comparison: CheckCom
   if (a === b) return true;
   return (
     CHECK_FIELDS.every((name) => isSameValue(a[name], b[name])) &&
-    // A maintenance check's output is its end.
+    // A maintenance check's output names its end, also on servers that do not store `MaintenanceEnd`.
     (!(comparison.compareOutput || a.Type === 'maintenance') || a.Output === b.Output) &&
     (!comparison.compareTags || isSameValue(a.ServiceTags, b.ServiceTags))
   );

@@ -8,6 +8,10 @@ import { endOf, serviceMaintenanceId } from '../local/maintenance.ts';
 
 /** The end is a wall-clock time, which a timer would miss after a suspension or a correction of the clock. */
 const POLL_MS = 1000;
+/** A larger step of the wall clock is a jump. */
+const TOLERANCE_MS = 5000;
+/** A wrong clock cannot be told from a suspension, so a setting that lasts this long counts as right. */
+const JUMP_HOLD_MS = 3_600_000;
 
 export interface MaintenanceExpiryOptions {
   readonly env: Env;
@@ -20,13 +24,22 @@ export interface MaintenanceExpiryOptions {
 /** @returns a function that stops it */
 export function startMaintenanceExpiry({ env, log, remove, state }: MaintenanceExpiryOptions): () => void {
   const ownEndOf = (id: string) => (state.floatingCheck(id) ? undefined : endOf(state.check(id)));
-  /** The checks that have or had an end. The timer runs only while there are any. */
-  const timed = new Set<string>();
+  const { clock } = env;
+  /** The checks that have or had an end, with that end on the monotonic clock. The timer runs only while there are any. */
+  const timed = new Map<string, { readonly end: string; readonly dueMs: number }>();
   let timer: Timer | undefined;
+  /** The wall clock minus the monotonic clock, which only a jump changes. */
+  let originMs = 0;
+  let jumpedMs = Number.NEGATIVE_INFINITY;
   const poll = (): void => {
-    for (const check of timed) {
+    const [wallMs, nowMs] = [clock.nowMs(), clock.monotonicMs()];
+    if (Math.abs(wallMs - nowMs - originMs) > TOLERANCE_MS) jumpedMs = nowMs;
+    originMs = wallMs - nowMs;
+    for (const [check, { dueMs }] of timed) {
       const end = ownEndOf(check);
-      if (end !== undefined && Date.parse(end) > env.clock.nowMs()) continue;
+      // A clock that has jumped must not put instances back into discovery early.
+      const isEarly = nowMs < dueMs && nowMs - jumpedMs < JUMP_HOLD_MS;
+      if (end !== undefined && (Date.parse(end) > wallMs || isEarly)) continue;
       timed.delete(check);
       if (end === undefined) continue;
       log.info('Maintenance mode has reached its end', { check });
@@ -39,9 +52,13 @@ export function startMaintenanceExpiry({ env, log, remove, state }: MaintenanceE
     timer = undefined;
   };
   const track = (id: string): void => {
-    if (ownEndOf(id) === undefined) return;
-    timed.add(id);
-    timer ??= repeat(env.clock, POLL_MS, poll);
+    const end = ownEndOf(id);
+    if (end === undefined || end === timed.get(id)?.end) return;
+    const currentOriginMs = clock.nowMs() - clock.monotonicMs();
+    timed.set(id, { end, dueMs: Date.parse(end) - currentOriginMs });
+    if (timer !== undefined) return;
+    originMs = currentOriginMs;
+    timer = repeat(clock, POLL_MS, poll);
   };
   for (const id of state.checks().keys()) track(id);
   const unsubscribe = state.onChange(({ id, kind }) => {

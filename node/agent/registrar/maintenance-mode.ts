@@ -3,7 +3,7 @@
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { parseRequestId } from '../../../shared/http/request-id.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
-import { endOutput } from '../../../shared/model/timed-maintenance.ts';
+import { endFields } from '../../../shared/model/timed-maintenance.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { LocalState } from '../local/local-state.ts';
 import { endOf, maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
@@ -69,8 +69,11 @@ export class MaintenanceMode {
     reason: string,
     forMs?: number,
   ): Promise<void> {
-    const { log, removeCheck } = this.#options;
-    const checkId = serviceMaintenanceId(service.ID);
+    const { log, removeCheck, state } = this.#options;
+    const ownId = serviceMaintenanceId(service.ID);
+    // 0.10.0 stored a floating service's check with the caller's spelling of the ID.
+    const isOwnId = (id: string) => id.toLowerCase() === ownId.toLowerCase();
+    const checkId = (!enable && [...state.checkIdsOf(service.ID)].find(isOwnId)) || ownId;
     if (this.#isMisused(checkId, service.ID)) await removeCheck(caller, checkId);
     const message = enable ? 'Service entered maintenance mode' : 'Service left maintenance mode';
     if (this.#hasCheck(checkId) !== enable) log.info(message, { service: service.ID });
@@ -89,16 +92,17 @@ export class MaintenanceMode {
     const before = state.check(service ? serviceMaintenanceId(service.ID) : NODE_MAINTENANCE_ID);
     if (before !== undefined && endOf(before) === undefined) return;
     const check = maintenanceCheck(nodeName, service, reason || (before?.check.Notes ?? ''));
-    const Output = forMs === undefined ? '' : endOutput(env.clock.nowMs() + forMs);
     const isOwn = service === undefined || state.service(service.ID)?.floating === undefined;
+    const timed =
+      isOwn && forMs !== undefined ? { ...check, ...endFields(env.clock.nowMs() + forMs) } : check;
     const id = isOwn && forMs !== undefined ? parseRequestId(caller.requestId ?? '') : undefined;
     const request = id && `${id.session} ${id.sequence} ${forMs} ${check.CheckID}`;
-    if (request === undefined) return addCheck(caller, { ...check, Output }, forMs);
+    if (request === undefined) return addCheck(caller, timed, forMs);
     // A retry must not postpone the end, even while the first attempt still waits for the servers.
     const nowMs = env.clock.monotonicMs();
     if (before !== undefined && nowMs - (this.#applied.get(request) ?? -Infinity) < REMEMBERED_MS) return;
     this.#applied.set(request, nowMs);
-    await addCheck(caller, { ...check, Output }, forMs).catch((error: unknown) => {
+    await addCheck(caller, timed, forMs).catch((error: unknown) => {
       this.#applied.delete(request);
       throw error;
     });

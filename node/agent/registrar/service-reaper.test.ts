@@ -1,16 +1,14 @@
 import { expect, test } from 'vitest';
-import { absentMachineOutput } from '../../../shared/instances/machine-checks.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { ServiceReaper } from './service-reaper.ts';
 
 const HOUR_MS = 3_600_000;
-const ABSENT = absentMachineOutput('10.9.0.1');
 
-function host(Output, DeregisterCriticalServiceAfter) {
+function host(awaitsMachine, DeregisterCriticalServiceAfter) {
   const env = simulatedEnv(1);
-  const check = { CheckID: 'unit', ServiceID: 'cache', Status: 'critical', Output };
-  const record = { check, forbidden: { OSService: 'redis', DeregisterCriticalServiceAfter } };
+  const check = { CheckID: 'unit', ServiceID: 'cache', Status: 'critical', Output: 'Any wording' };
+  const record = { check, awaitsMachine, forbidden: { OSService: 'redis', DeregisterCriticalServiceAfter } };
   const removed = [];
   const state = {
     checkRecords: () => new Map(removed.length > 0 ? [] : [['unit', record]]),
@@ -23,28 +21,28 @@ function host(Output, DeregisterCriticalServiceAfter) {
     await env.clock.advanceAsync(hours * HOUR_MS);
     return removed;
   };
-  return { check, removedAfter };
+  return { record, removedAfter };
 }
 
 test("a service whose machine has no agent outlasts its check's delay, but not three days", async () => {
-  const { removedAfter } = host(ABSENT, 60e9);
+  const { removedAfter } = host(true, 60e9);
   expect(await removedAfter(71)).toEqual([]);
   expect(await removedAfter(2)).toEqual(['cache']);
 });
 
 test('that time starts again if the machine has been back', async () => {
-  const { check, removedAfter } = host(ABSENT, 60e9);
+  const { record, removedAfter } = host(true, 60e9);
   await removedAfter(71);
-  check.Output = 'inactive';
+  record.awaitsMachine = false;
   await removedAfter(1);
-  check.Output = ABSENT;
+  record.awaitsMachine = true;
   expect(await removedAfter(71)).toEqual([]);
 });
 
 test.each([
-  ['without a delay', ABSENT, undefined],
-  ['with a longer delay', ABSENT, 100 * HOUR_MS * 1e6],
-  ['that this agent may not check', 'Check cannot run on node a', 60e9],
-])('a service %s stays', async (_, output, delay) => {
-  expect(await host(output, delay).removedAfter(80)).toEqual([]);
+  ['without a delay', true, undefined],
+  ['with a longer delay', true, 100 * HOUR_MS * 1e6],
+  ['that this agent may not check', false, 60e9],
+])('a service %s stays', async (_, awaitsMachine, delay) => {
+  expect(await host(awaitsMachine, delay).removedAfter(80)).toEqual([]);
 });

@@ -3,7 +3,6 @@
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { NS_PER_MS } from '../../../shared/formats/durations.ts';
-import { absentMachineOutput } from '../../../shared/instances/machine-checks.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, type ReapCandidate, servicesToReap } from '../checks/reaper.ts';
 import type { LocalState } from '../local/local-state.ts';
@@ -64,16 +63,14 @@ export class ServiceReaper {
     const { state } = this.#options;
     const before = this.#absentSinceMs;
     this.#absentSinceMs = new Map();
-    for (const [checkId, { check, forbidden }] of state.checkRecords()) {
+    for (const [checkId, { awaitsMachine, check, forbidden }] of state.checkRecords()) {
       const afterNs = forbidden?.DeregisterCriticalServiceAfter ?? 0;
-      if (afterNs <= 0) continue;
-      const { Output, ServiceID: serviceId } = check;
-      if (Output !== absentMachineOutput(state.service(serviceId)?.service.Address ?? '')) continue;
+      if (afterNs <= 0 || !awaitsMachine) continue;
       const criticalSinceMs = before.get(checkId) ?? nowMs;
       this.#absentSinceMs.set(checkId, criticalSinceMs);
       yield {
         checkId,
-        serviceId,
+        serviceId: check.ServiceID,
         criticalSinceMs,
         deregisterAfterMs: Math.max(afterNs / NS_PER_MS, ABSENT_MACHINE_MS),
       };

@@ -14,6 +14,7 @@ import {
   type FloatingResults,
   NODE_RESERVED,
 } from '../../../shared/model/floating.ts';
+import { SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import {
   catalogDefinitions,
@@ -39,6 +40,7 @@ import {
   floatingService,
   holders,
   placedOn,
+  placedPart,
   placedServices,
   placementChanges,
 } from '../../state/catalog/floating-records.ts';
@@ -141,8 +143,8 @@ export const floatingHandlers = [
   {
     ownershipKeys: ({ id, set }: FloatingCheckChange) => keysOf(id, set),
     redact: withoutOtherTokens,
-    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }) =>
-      checksChanged({ wanted, nowMs: env.clock.nowMs() }),
+    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }, tables) =>
+      checksChanged({ wanted: withStoredId(tables, wanted), nowMs: env.clock.nowMs() }),
     ),
   },
   {
@@ -191,6 +193,18 @@ export const floatingHandlers = [
     ),
   },
 ];
+
+/** A maintenance check is named after its service, whose ID the caller may spell in another case. */
+function withStoredId(tables: Tables, wanted: FloatingCheckChange): FloatingCheckChange {
+  const id = placedPart(tables, wanted.node, wanted.id)?.service.ID ?? wanted.id;
+  if (id === wanted.id || wanted.expiredOutput) return wanted;
+  const set = wanted.set.map((each) =>
+    each.check.CheckID === SERVICE_MAINTENANCE_PREFIX + wanted.id
+      ? { ...each, check: { ...each.check, CheckID: SERVICE_MAINTENANCE_PREFIX + id, ServiceID: id } }
+      : each,
+  );
+  return { ...wanted, id, set };
+}
 
 /** An orphan's keys were admitted by the cluster that it has lost. @throws ConsulError */
 function requireAdmittedKeys(tables: Tables, args: FloatingRegistration, context: HandlerContext): void {

@@ -11,6 +11,7 @@ import type {
   Weights,
 } from '../../../shared/model/catalog.ts';
 import { EMPTY_PROXY, Locality, ServicePort, ServiceProxy } from '../../../shared/model/catalog.ts';
+import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 import { listOf } from '../../../shared/model/schema.ts';
 import {
   intern,
@@ -108,7 +109,7 @@ export function checkRecord(
   indexes: Indexes,
 ): HealthCheck {
   const definition = check.Definition ?? NO_DEFINITION;
-  return {
+  const record: HealthCheck = {
     Node: nodeName,
     CheckID: intern(check.CheckID),
     Name: intern(check.Name ?? ''),
@@ -127,6 +128,8 @@ export function checkRecord(
     CreateIndex: indexes.CreateIndex,
     ModifyIndex: indexes.ModifyIndex,
   };
+  const { MaintenanceEnd: end } = check;
+  return end && isMaintenanceCheck(record) ? { ...record, MaintenanceEnd: intern(end) } : record;
 }
 
 /** Silently replaces invalid weights with the defaults, as Consul does. */

@@ -3,6 +3,7 @@
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
+import { withoutEndField } from '../../../shared/model/timed-maintenance.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { BULK_THRESHOLD, type Change } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
@@ -20,7 +21,7 @@ import { isBulkCheckChange } from './catalog-writes.ts';
 import { CRITICAL, ensureCheck, PASSING, SERF_HEALTH } from './checks.ts';
 import { placedHere } from './floating-records.ts';
 
-type Result = Pick<HealthCheck, 'Status' | 'Output'>;
+type Result = Pick<HealthCheck, 'Status' | 'Output' | 'MaintenanceEnd'>;
 
 const NOT_APPLIED: CheckReportOutcome = { IsInSync: false, StandIn: null };
 
@@ -43,9 +44,10 @@ export function* reportChecks(change: Change, report: CheckReport): Steps<CheckR
       continue;
     }
     const wanted = checkRecord(check, instance?.service, held.Node, held);
-    const result = { Status: wanted.Status, Output: wanted.Output };
+    const { Status, Output, MaintenanceEnd } = wanted;
+    const result = { Status, Output, ...(MaintenanceEnd && { MaintenanceEnd }) };
     results.set(held, result);
-    isInSync &&= isSameData({ ...held, ...result, ServiceTags: wanted.ServiceTags }, wanted);
+    isInSync &&= isSameData({ ...withoutEndField(held), ...result, ServiceTags: wanted.ServiceTags }, wanted);
   }
   const standIn =
     missing.length === 0
@@ -54,7 +56,7 @@ export function* reportChecks(change: Change, report: CheckReport): Steps<CheckR
   const shown = standIn && worstResult(results.get(standIn), missing);
   if (standIn !== undefined && shown !== undefined) results.set(standIn, shown);
   for (const [held, result] of results) {
-    yield* ensureCheck(change, { ...held, ...result });
+    yield* ensureCheck(change, { ...withoutEndField(held), ...result });
     yield;
   }
   return {

@@ -58,6 +58,9 @@ export function storeWait(
 ): void {
   if (wait === undefined && record.waits === undefined) return;
   const { waits: before = [], ...rest } = record;
+  // Only the leader sets this wait. An agent that repeats the output has not run the check.
+  if (before.some((each) => each.checkId === checkId && each.output === output && each.wait.awaitsMachine))
+    return;
   const waits = before.filter(
     (each) => each.checkId !== checkId && record.parts.some((part) => hasCheck(part, each.checkId)),
   );

@@ -19,7 +19,7 @@ import {
 } from '../../../shared/model/floating.ts';
 import { SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
-import { endOutput, maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
+import { END_FIELD_LEVEL, endFields, maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import { ensureService, quoted, registerNode, removeEntry } from '../catalog/catalog-writes.ts';
 import { deleteCheck, ensureCheck, recordStatusChange, SERF_HEALTH } from '../catalog/checks.ts';
@@ -158,7 +158,7 @@ export function changeFloatingChecks(change: Change, requested: FloatingCheckCha
  * @returns undefined if the maintenance stays as it is: it has no end, or another than the one that has come
  */
 function withMaintenanceEnd(
-  { nowMs }: Change,
+  { nowMs, tables }: Change,
   record: FloatingRecord,
   wanted: FloatingCheckChange,
 ): FloatingCheckChange | undefined {
@@ -170,8 +170,9 @@ function withMaintenanceEnd(
   const hasEnd = current?.definition === null && maintenanceEndOf(current.check) !== undefined;
   if (!maintenanceMs) return hasEnd && current.check.Output === expiredOutput ? wanted : undefined;
   if (current !== undefined && !hasEnd) return undefined;
-  const Output = endOutput(nowMs + maintenanceMs);
-  return { ...wanted, set: wanted.set.map((each) => ({ ...each, check: { ...each.check, Output } })) };
+  const end = endFields(nowMs + maintenanceMs);
+  const fields = clusterLevel(tables) >= END_FIELD_LEVEL ? end : { Output: end.Output };
+  return { ...wanted, set: wanted.set.map((each) => ({ ...each, check: { ...each.check, ...fields } })) };
 }
 
 /** Changes one service of a placement, which keeps its node, checks and tokens. @returns the new generation, or 0 for an unknown ID */

@@ -5,6 +5,9 @@
  */
 
 import { describe, expect, test } from 'vitest';
+import { maintenanceCheck } from '../../../node/agent/local/maintenance.ts';
+import { encodeCommand } from '../../../node/server/commands/commands.ts';
+import { endFields } from '../../../shared/model/timed-maintenance.ts';
 import { CLIENTS, SERVERS, SecuredCluster } from './cluster.ts';
 import { createTeams, deleteToken } from './teams.ts';
 
@@ -17,7 +20,11 @@ const register = (cluster, via, Status = 'passing') =>
   });
 const checksOf = async (cluster) => (await cluster.ok('GET', 'health/service/a-web'))[0].Checks;
 const maintenanceOf = async (cluster) => (await checksOf(cluster)).find(({ Type }) => Type === 'maintenance');
-const endMsOf = async (cluster) => Date.parse((await maintenanceOf(cluster)).Output.split(' at ')[1]);
+async function endMsOf(cluster) {
+  const { MaintenanceEnd, Output } = await maintenanceOf(cluster);
+  expect(Output).toBe(`Maintenance ends at ${MaintenanceEnd}`);
+  return Date.parse(MaintenanceEnd);
+}
 const warningOf = ({ headers }) => JSON.stringify(headers).match(/already in maintenance/)?.[0];
 
 /** Asserts that maintenance lasts until this time, and no more than a few seconds longer. */
@@ -46,6 +53,7 @@ describe.each([
       const end = new Date(endMs).toISOString().replace('.000', '');
       const [instance] = await cluster.ok('GET', 'internal/proconsul/definitions');
       expect(instance.MaintenanceEnd ?? instance.NodeMaintenanceEnd).toBe(end);
+      expect((await checksOf(cluster)).flatMap((check) => check.MaintenanceEnd ?? [])).toEqual([end]);
       await expectEnd(cluster, endMs);
       expect(await checksOf(cluster)).toContainEqual(
         expect.objectContaining({ CheckID: 'c', Status: 'critical' }),
@@ -72,6 +80,7 @@ describe.each([
       expect([refused.status, warningOf(refused)]).toEqual([200, 'already in maintenance']);
       await cluster.sleep(180_000);
       expect(await maintenanceOf(cluster)).toMatchObject({ Notes: 'operator', Output: '' });
+      expect(await maintenanceOf(cluster)).not.toHaveProperty('MaintenanceEnd');
     }));
 
   test('keeps its end through a registration, a move, an election and a restore', () =>
@@ -195,3 +204,63 @@ test('a request for all nodes warns of any node whose maintenance has no end', (
     await cluster.sleep(65_000);
     expect(await cluster.ok('GET', 'health/state/critical')).toMatchObject([{ Node: 'server2' }]);
   }));
+
+describe.each([SERVICE, 'agent/maintenance'])("%s, when the agent's clock jumps forward,", (path) => {
+  const HOUR_MS = 3_600_000;
+  async function jumped(cluster, duration, byMs) {
+    await register(cluster, 'client1');
+    await cluster.ok('PUT', `${path}?enable=true&for=${duration}`, { via: 'client1' });
+    const endMs = await endMsOf(cluster);
+    cluster.agent('client1').host.jump(byMs);
+    return endMs;
+  }
+
+  test.each([true, false])('lasts for its duration (corrected: %s)', (isCorrected) =>
+    SecuredCluster.run(async (cluster) => {
+      const endMs = await jumped(cluster, '2m', HOUR_MS);
+      await cluster.sleep(30_000);
+      if (isCorrected) cluster.agent('client1').host.jump(-HOUR_MS);
+      await expectEnd(cluster, endMs);
+    }),
+  );
+});
+
+describe("a floating service's ID in another case", () => {
+  async function misspelled(cluster, query) {
+    await register(cluster, 'gateway');
+    const { Node } = (await checksOf(cluster))[0];
+    const call = { via: CLIENTS.find((name) => name !== Node), headers: ['X-Proconsul-Floating', '1'] };
+    await cluster.ok('PUT', `agent/service/maintenance/A-WEB?${query}`, call);
+    expect(await maintenanceOf(cluster)).toMatchObject({ CheckID: '_service_maintenance:a-web' });
+  }
+
+  test('gets maintenance that ends on time', () =>
+    SecuredCluster.run(async (cluster) => {
+      await misspelled(cluster, 'enable=true&for=10s');
+      await expectEnd(cluster, await endMsOf(cluster));
+    }));
+});
+
+test.each(['for=10s', 'enable=false'])('a check that 0.10.0 stored in another case ends with %s', (how) =>
+  SecuredCluster.run(async (cluster) => {
+    await register(cluster, 'gateway');
+    const { Node: node } = (await checksOf(cluster))[0];
+    const check = maintenanceCheck(node, { ID: 'A-WEB', Service: '', Tags: [] }, '');
+    const Output = how === 'for=10s' ? endFields(cluster.clock.nowMs() + 10_000).Output : '';
+    const wanted = {
+      id: 'A-WEB',
+      node,
+      set: [{ check: { ...check, Output }, definition: null }],
+      remove: [],
+    };
+    const { server } = SERVERS.map((name) => cluster.agent(name)).find((each) => each.server.isLeader());
+    await server.raft.propose(
+      encodeCommand({ type: 'floating-checks', wanted, nowMs: cluster.clock.nowMs() }),
+    );
+    await cluster.sleep(2000);
+    expect(await maintenanceOf(cluster)).toMatchObject({ CheckID: '_service_maintenance:A-WEB' });
+    if (how === 'enable=false') await cluster.ok('PUT', `${SERVICE}?enable=false`);
+    await cluster.sleep(12_000);
+    expect(await maintenanceOf(cluster)).toBeUndefined();
+  }),
+);

@@ -3,10 +3,12 @@
 import type { Timer } from '../../../../shared/env.ts';
 import { absentMachineOutput, isMachineCheck } from '../../../../shared/instances/machine-checks.ts';
 import type { FloatingMove, FloatingPlace, FloatingResult } from '../../../../shared/model/floating.ts';
+import { AWAITS_MACHINE_LEVEL } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
 import { floatingAssign, floatingList, floatingResults } from '../../../rpc/endpoints.ts';
 import { currentParts } from '../../../state/catalog/floating-records.ts';
 import { BULK_THRESHOLD } from '../../../state/change.ts';
+import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
@@ -115,7 +117,7 @@ export class Failover {
     return stuck;
   }
 
-  /** Makes the checks critical that only the departed agent's machine can run. Their output keeps other machines from running them. */
+  /** Makes the checks critical that only the departed agent's machine can run. That keeps other machines from running them. */
   async #suspendMachineChecks(places: readonly FloatingPlace[]): Promise<void> {
     const tables = this.#options.tables();
     const hosts = hostsOf(this.#options.lan.members(), this.#options, tables);
@@ -194,6 +196,7 @@ export class Failover {
 
 function suspensionsOf(tables: Tables, record: FloatingRecord): FloatingResult[] {
   const { generation } = record;
+  const hasField = clusterLevel(tables) >= AWAITS_MACHINE_LEVEL;
   return currentParts(tables, record).flatMap(({ checks, service }) => {
     const output = absentMachineOutput(service.Address);
     return checks
@@ -204,6 +207,7 @@ function suspensionsOf(tables: Tables, record: FloatingRecord): FloatingResult[]
         checkId: check.CheckID,
         status: 'critical',
         output,
+        ...(hasField && { wait: { awaitsMachine: true } }),
       }));
   });
 }

@@ -31,13 +31,15 @@ function dueChanges(tables: Tables, nowMs: number): FloatingCheckChange[] {
   for (const { node, parts } of new Set(
     tables.floatingByCheck.values(keysFrom(SERVICE_MAINTENANCE_PREFIX)),
   )) {
-    for (const { checks, service } of parts) {
+    for (const { checks } of parts) {
       const check = checks.find(({ definition }) => definition === null)?.check;
       const end = maintenanceEndOf(check);
       if (check === undefined || end === undefined || Date.parse(end) > nowMs) continue;
       // A placement outlives its node until it is reassigned.
       if (tables.nodes.get(nameKey(node)) === undefined) continue;
-      due.push({ id: service.ID, node, set: [], remove: [check.CheckID], expiredOutput: check.Output });
+      // 0.10.0 stored the caller's spelling of the ID, and the servers compare it exactly.
+      const id = check.CheckID.slice(SERVICE_MAINTENANCE_PREFIX.length);
+      due.push({ id, node, set: [], remove: [check.CheckID], expiredOutput: check.Output });
     }
     if (due.length >= BATCH_SIZE) break;
   }
