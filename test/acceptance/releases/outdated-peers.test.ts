@@ -38,8 +38,7 @@ test('an outdated client agent is refused, and its floating services move away',
   const nodeOf = async (name) => (await cluster.call(server, `catalog/service/${name}`))[0]?.Node;
   await register('before');
   expect(await nodeOf('before')).toBe('client1');
-  await server.run(CURRENT);
-  await gateway.run(CURRENT);
+  for (const member of [gateway, server]) await member.run(CURRENT);
 
   await logs(server, `Refusing the agent at ${client.address}: it runs a release before 0.10.0. ${STEP}`);
   await expect.poll(() => nodeOf('before')).toBe('server1');

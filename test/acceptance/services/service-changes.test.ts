@@ -117,7 +117,8 @@ test.each([
 test('a cluster on loopback warns only of an erased address', async () => {
   const at = [cluster.servers[0], FLOATING] as const;
   expect(await register({ Name: 'c', Check }, ...at)).toBe('200');
-  expect(await register({ Name: 'a', Tags: ['b'] }, ...at)).toMatch(
+  expect(await register(service('f'), ...at)).toBe('200');
+  expect(await register({ Name: 'f', Tags: ['b'] }, ...at)).toMatch(
     /^200the address "127.0.0.1" was removed.*PATCH/,
   );
 });

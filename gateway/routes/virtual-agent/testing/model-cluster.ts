@@ -165,7 +165,7 @@ export class ModelCluster implements Transport {
       httpAddress: urlOf(node),
       isLeader: node === 's1' && this.#hasLeader(),
       isSelf: node === self,
-      version: '0.9.0',
+      version: '0.10.0',
     });
     return json(AGENTS.map(entry));
   }
