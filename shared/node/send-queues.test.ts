@@ -2,8 +2,8 @@
 
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
-import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { eventually } from '../testing/eventually.ts';
 import { SendQueue, STALL_SWEEP_MS } from './stalls.ts';
 
 test.runIf(process.platform === 'linux')(
@@ -21,8 +21,9 @@ test.runIf(process.platform === 'linux')(
     for (let sweep = 0; sweep < 5; sweep++) queue.hasChanged({}, sweep * STALL_SWEEP_MS);
     expect(reads()).toBe(1);
     resolve('');
-    await setImmediate();
-    queue.hasChanged({}, 5 * STALL_SWEEP_MS);
-    expect(reads()).toBe(2);
+    await eventually(() => {
+      queue.hasChanged({}, 5 * STALL_SWEEP_MS);
+      return reads() === 2;
+    });
   },
 );

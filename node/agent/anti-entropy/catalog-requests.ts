@@ -3,10 +3,12 @@
 import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import type { Clock, Env } from '../../../shared/env.ts';
 import { permissionDenied } from '../../../shared/errors.ts';
-import type { FloatingFence, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
+import type { FloatingFence, HealthCheck, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
 import type { FloatingResult } from '../../../shared/model/floating.ts';
+import { withoutEndField } from '../../../shared/model/timed-maintenance.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import {
   catalogDeregister,
   catalogRegister,
@@ -226,14 +228,18 @@ export class CatalogRequests {
     // Without the setting, a file can have given extended keys only to a sidecar, whose Meta was not validated.
     const isAccepted = record?.source === 'api' || this.#options.extendedMetaKeys;
     const fence = this.#fence(operation.service);
-    const request = await sendChecks(async (form) => {
-      const sent = {
-        ...registerRequest(node, record?.service, checks.map(form), withNode, fence),
-        ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
-      };
-      await backend.write(catalogRegister, sent, call);
-      return sent;
+    const requestOf = (sent: readonly HealthCheck[]) => ({
+      ...registerRequest(node, record?.service, sent, withNode, fence),
+      ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
     });
+    let request = requestOf(checks);
+    try {
+      await backend.write(catalogRegister, request, call);
+    } catch (error) {
+      if (!isUpgradeRequired(error)) throw error;
+      request = requestOf(checks.map(withoutEndField));
+      await backend.write(catalogRegister, request, call);
+    }
     if (record?.formerToken === undefined) return;
     await this.#options.onEditSynced(
       record,

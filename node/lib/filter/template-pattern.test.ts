@@ -18,7 +18,7 @@ test('the size limit applies to the pattern as it was written', () => {
   expect(() => compileGroups(ofSize(5001))).toThrow('expression too large');
 });
 
-test("results and errors are the library's for the pattern as it was written", () => {
+test("results and errors are the library's for the pattern as it was written", async () => {
   const tokens =
     String.raw`a b - . ^ ^ $ $ | ( ( ) ) (?: (?i) (?U) (?m) * + ? {2} {0} [ ] [ab] \ \b \Q \E`.split(' ');
   const joined = (items, maxLength) =>
@@ -30,7 +30,7 @@ test("results and errors are the library's for the pattern as it was written", (
       return errorOf(error).message;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(joined(tokens, 8), joined(['a', 'b', 'A', '-'], 4), (source, text) => {
       const expected = outcome(
         () =>
