@@ -24,7 +24,7 @@ test("a service's graph shows its callers and what it looks up, the worst first"
 test('an empty list names its gaps, and a failure is not shown as an empty list', async () => {
   const page = await showPage(<ServiceConsumers service="web" />);
   await page.respond('/v1/consumers/web', undefined);
-  expect(page.text()).toMatch(/^Consumers Consumers: this needs Proconsul 0\.10\.0/);
+  expect(page.text()).toMatch(/^Consumers Consumers could not be read/);
   const Gaps = ['Lookups at 1 gateway may be missing.'];
   await page.respond('/v1/consumers/web', { ...consumerList(), Gaps });
   expect(page.text()).toMatch(/No consumer is known. Lookups are counted since .*1 gateway may be missing/);
@@ -48,7 +48,7 @@ test.each([
     /^This removes the last instance of "web", which has consumers: shop; one of mail, cron; unidentified/,
   ],
   [1, consumerList(), /No consumer is known. Lookups are counted since/],
-  [1, undefined, /whose consumers could not be determined: .*0\.10\.0/],
+  [1, undefined, /whose consumers could not be determined: /],
 ])('removing one of %i instances warns accordingly', async (count, list, expected) => {
   const all = Array(count).fill({ Definition: { Name: 'web' } });
   const removed = all.slice(0, 1);

@@ -17,7 +17,7 @@ test('lists each condition with its remedy, and never shows a failure as an empt
   await page.respond(CONDITIONS_PATH, []);
   expect(page.text()).toBe('No gateway reports a problem.');
   await page.respond(CONDITIONS_PATH, undefined);
-  expect(page.text()).toMatch(/gateways: this needs Proconsul 0\.10\.0/);
+  expect(page.text()).toMatch(/gateways could not be read/);
   await page.fail(CONDITIONS_PATH, new ApiError(500, 'No cluster leader'));
   expect(page.text()).toMatch(/could not be read: no cluster leader/);
   await page.fail(CONDITIONS_PATH, new ApiError(403, 'Permission denied'));

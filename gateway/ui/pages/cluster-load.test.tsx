@@ -18,7 +18,7 @@ test('lists callers and prefixes, and never shows a failure as an empty list', a
     /a1 900.0 2.5 7 3 10.0.0.9 <b>batch<\/b> .* 10.0.0.9 900.0 .* jobs\/ 2 4.0 Callers are .* minute. A gap.$/,
   );
   await page.respond(PATH, undefined);
-  expect(page.text()).toMatch(/^The load: this needs Proconsul 0\.10\.0/);
+  expect(page.text()).toMatch(/^The load could not be read/);
   await page.fail(PATH, new ApiError(500, 'No cluster leader'));
   expect(page.text()).toBe('The load could not be read: no cluster leader.');
   await page.fail(PATH, new ApiError(403, 'Permission denied'));

@@ -37,10 +37,13 @@ test('an empty list says what it may lack, and an older cluster is an error', as
   const Gaps = ['Lookups at 3 agents may be missing.', 'A table was full.'];
   const { out } = await run(['web'], { body: { ...consumerList(), Gaps } });
   expect(out).toMatch(/^No consumer is known.*since.*3 agents may be missing.*table was full/s);
-  for (const response of [{ status: 404 }, { status: 400, body: "rpc: can't find method Consumers.List" }])
+  for (const [response, text] of [
+    [{ status: 404 }, '404'],
+    [{ status: 400, body: "rpc: can't find method Consumers.List" }, '0.10.0'],
+  ])
     expect(await run(['web'], response)).toMatchObject({
       code: 1,
       out: '',
-      err: expect.stringContaining('0.10.0'),
+      err: expect.stringContaining(text),
     });
 });

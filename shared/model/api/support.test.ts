@@ -61,7 +61,7 @@ test.each([
   [CONSUL, 'aclOidcAuthUrl', 404, '', 'not available with this version or edition of Consul'],
   [CONSUL, 'undoList', 403, 'Permission denied', undefined],
   [CONSUL, 'undoList', 504, '', undefined],
-  [{ product: 'unknown' }, 'undoList', 404, 'Invalid URL path', OLD],
+  [{ product: 'unknown' }, 'undoList', 404, '', undefined],
   [PROCONSUL, 'undoList', 404, 'Invalid URL path', undefined],
   [PROCONSUL, 'undoList', 500, "rpc: can't find method Undo.List", OLD],
   [PROCONSUL, 'undoList', 500, 'No cluster leader', undefined],

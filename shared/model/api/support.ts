@@ -109,7 +109,7 @@ export function absenceIn(
 ): string | undefined {
   if (!suggestsAbsence(status, text)) return undefined;
   // A missing object, or a proxy: it sent a page, or hides an operation that every supported release has.
-  const isUniversal = needed.level === MIN_PEER_LEVEL && backend.product === 'proconsul';
+  const isUniversal = needed.level === MIN_PEER_LEVEL && backend.product !== 'consul';
   const hasOtherReading =
     status === 404 && (needed.reportsMissingObjects || text.startsWith('<') || isUniversal);
   return hasOtherReading && !lacks(backend, needed) ? undefined : absenceText(backend, needed);

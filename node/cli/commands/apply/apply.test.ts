@@ -70,7 +70,7 @@ test("removing or renaming a service's last instance warns about its consumers, 
     expect.stringContaining('"idle". No consumer is known. Lookups are counted since'),
   ]);
   expect(await plan({})).toEqual([
-    expect.stringMatching(/"mail", "db", "idle", whose consumers could not be .*0\.10\.0/),
+    expect.stringMatching(/"mail", "db", "idle", whose consumers could not be .*404/),
   ]);
 });
 
@@ -222,6 +222,11 @@ test.each([
 test('a plan with a dotted Meta key fails in front of Consul', async () => {
   const absent = { status: 404, body: '' };
   expect(
-    await planDottedKey({ [POOL]: absent, [CATALOG]: absent, 'GET /v1/agent/definitions': absent }),
+    await planDottedKey({
+      [POOL]: absent,
+      [CATALOG]: absent,
+      'GET /v1/agent/definitions': absent,
+      'GET /v1/status/leader': { body: '""' },
+    }),
   ).toMatchObject({ code: 1, err: expect.stringContaining('Managing instances') });
 });
