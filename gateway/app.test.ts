@@ -245,7 +245,7 @@ describe.each([
 
   test('deregistering leaves no copy behind', async () => {
     for (const name of ['s1', 'c1', 'c2'])
-      pool.node(name).services.set('twin', { ID: 'twin', Service: 'x', Port: 1 });
+      pool.node(name).services.set('twin', { ID: 'twin', Service: 'x', Address: '192.0.2.1', Port: 1 });
     expect((await put('/v1/agent/service/deregister/twin', '')).status).toBe(200);
     expect(owner('twin')).toEqual([]);
   });
@@ -271,7 +271,9 @@ describe.each([
       200,
     );
     expect(pool.node('s3').checks.has('c')).toBe(true);
-    expect((await put('/v1/agent/check/register', { Name: 'own', TTL: '5s' })).status).toBe(200);
+    const headers = { 'X-Proconsul-Node': 'c1' };
+    const body = JSON.stringify({ Name: 'own', TTL: '1m' });
+    await gateway.app.request('/v1/agent/check/register', { method: 'PUT', headers, body });
     expect((await put('/v1/agent/check/fail/own', '')).status).toBe(200);
     expect((await put('/v1/agent/check/deregister/own', '')).status).toBe(200);
     expect(pool.nodes.some(({ checks }) => checks.has('own'))).toBe(false);
@@ -336,9 +338,9 @@ describe.each([
     expect((await gateway.app.request('/v1/agent/health/service/name/none')).status).toBe(404);
   });
 
-  test('maintenance applies to every agent, and leave requires naming one', async () => {
-    await put('/v1/agent/maintenance?enable=true', '');
-    expect(pool.nodes.map(({ isInMaintenance }) => isInMaintenance)).toEqual([true, true, true, true, true]);
+  test('maintenance and leave require naming an agent', async () => {
+    expect((await put('/v1/agent/maintenance?enable=true', '')).status).toBe(400);
+    expect(pool.nodes.filter(({ isInMaintenance }) => isInMaintenance)).toEqual([]);
     expect((await put('/v1/agent/leave', '')).status).toBe(403);
     const named = await gateway.app.request('/v1/agent/self', { headers: { 'X-Proconsul-Node': 'C2' } });
     expect(await named.json()).toMatchObject({ Config: { NodeName: 'c2' } });

@@ -25,11 +25,10 @@ import { missingTokenCheck } from './routes/prometheus/missing-token.ts';
 import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/prometheus/selection.ts';
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
-import { ambiguityReporter } from './routes/virtual-agent/ambiguity-reports.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
-import { MemberReporter, type ReportEvent } from './telemetry/member-reports.ts';
+import { MemberReporter } from './telemetry/member-reports.ts';
 import { type MetricSources, metricFamilies } from './telemetry/metrics.ts';
 import type { Upstream } from './upstream/attempt.ts';
 import { withinInvocationLimit } from './upstream/connection-limits.ts';
@@ -107,7 +106,7 @@ export function createServices(runtime: Runtime): Services {
   const { reportEvent } = reporter;
   const agents = {
     sendTo: sendingTo(live),
-    virtualAgent: virtualAgentOf(upstream, layers, reportEvent, runtime.logger),
+    virtualAgent: virtualAgentOf(upstream, layers, runtime.logger),
   };
   const holds = createHolds({ ...upstream, ...agents, reportEvent, heldElsewhere, logger: runtime.logger });
   let reports: Timer | undefined;
@@ -228,14 +227,12 @@ function changesOf(live: Dispatch, upstream: Upstream, { tokens }: Layers, linge
 function virtualAgentOf(
   upstream: Upstream,
   { live, tokens, withFallback }: Layers,
-  reportEvent: ReportEvent,
   logger: Logger,
 ): Dispatch {
   return createVirtualAgent({
     ...upstream,
     live,
     dispatch: withFallback,
-    reportAmbiguity: ambiguityReporter(reportEvent, upstream, logger),
     logger,
     tokens,
   });

@@ -36,6 +36,8 @@ test.each<[Deployment, Variables, string[]]>([
   ['standalone', { GATEWAY_NODES_CA: 'ca.pem', GATEWAY_NODES: 'https://a' }, []],
   ['standalone', { GATEWAY_LIMIT_HANDSHAKES: 'false' }, ['GATEWAY_LIMIT_HANDSHAKES']],
   ['standalone', { GATEWAY_COALESCE: 'true', GATEWAY_SHARE_CAPACITY: '1', GATEWAY_TOKN: '' }, []],
+  ['standalone', { GATEWAY_AMBIGUOUS_WRITES: 'warn' }, ['GATEWAY_AMBIGUOUS_WRITES']],
+  ['standalone', { GATEWAY_AMBIGUOUS_WRITES: 'refuse' }, []],
   ['standalone', { GATEWAY_DNS_TOKEN: 't' }, ['GATEWAY_DNS_TOKEN']],
   ['standalone', { GATEWAY_DNS_TOKEN: 't', ...DNS }, []],
   ['standalone', { GATEWAY_ACCESS_LOG_FILE: 'log' }, ['GATEWAY_ACCESS_LOG_FILE']],

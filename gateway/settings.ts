@@ -161,11 +161,6 @@ const SETTINGS = {
     type: orZero(duration(REPORT_INTERVAL_MS.min, REPORT_INTERVAL_MS.max)),
     default: '30s',
   }),
-  ambiguousWrites: setting('GATEWAY_AMBIGUOUS_WRITES', {
-    help: 'What to do with an agent write that could be meant for several hosts: warn or refuse.',
-    type: ['be warn or refuse', matching(/^(warn|refuse)$/)],
-    default: 'warn',
-  }),
   retryDeadlineMs: setting('GATEWAY_RETRY_DEADLINE', {
     help: 'How long a request is retried. An election in Consul can take up to 20s.',
     type: duration(0, 120_000),
@@ -389,11 +384,17 @@ const SETTINGS = {
 };
 
 /** Switches that are accepted and ignored. Each `help` says what is always on. */
-const IGNORED_SWITCHES = Object.entries({
-  GATEWAY_COALESCE: 'identical concurrent reads are always coalesced',
-  GATEWAY_LIMIT_HANDSHAKES: 'concurrent TLS handshakes with an agent are always limited',
-  GATEWAY_SHARE_CAPACITY: 'capacity is always shared among callers',
-}).map(([variable, help]) => setting(variable, { help, type: flag }));
+const IGNORED_SWITCHES = [
+  ...Object.entries({
+    GATEWAY_COALESCE: 'identical concurrent reads are always coalesced',
+    GATEWAY_LIMIT_HANDSHAKES: 'concurrent TLS handshakes with an agent are always limited',
+    GATEWAY_SHARE_CAPACITY: 'capacity is always shared among callers',
+  }).map(([variable, help]) => setting(variable, { help, type: flag })),
+  setting('GATEWAY_AMBIGUOUS_WRITES', {
+    help: 'ambiguous writes are always refused',
+    type: ['be refuse', (given) => given === 'refuse'],
+  }),
+];
 
 type Value<S> = S extends Setting<infer T> ? T : never;
 export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(typeof SETTINGS)[K]> } & {

@@ -75,8 +75,6 @@ export function securedConsul(program: string, mode: ClusterMode, cluster: Clust
       ...mode.gateway(name),
       GATEWAY_NODES_CERT: join(cluster.folder, 'init/client/cert.pem'),
       GATEWAY_NODES_KEY: join(cluster.folder, 'init/client/key.pem'),
-      // The default, because many hosts of a Consul cluster have the same IDs.
-      GATEWAY_AMBIGUOUS_WRITES: 'warn',
     }),
     beforeGateways: (urls) =>
       createConsulTokens(urls, cluster.token, {

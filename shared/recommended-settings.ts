@@ -53,13 +53,6 @@ export const RECOMMENDED = {
     value: () => 1,
     effect: 'Runs one process, whatever the number of cores. Raise it if one core is not enough',
   },
-  GATEWAY_AMBIGUOUS_WRITES: {
-    on: 'gateway',
-    value: ({ isLocal }) => (isLocal ? undefined : 'refuse'),
-    effect:
-      'Rejects a write that could be meant for several hosts, instead of applying it to any or all of them',
-    warning: 'ambiguous-writes',
-  },
   GATEWAY_MAX_HELD_PER_ADDRESS: {
     on: 'gateway',
     value: ({ isLocal }) => (isLocal ? undefined : 100),

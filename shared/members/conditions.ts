@@ -67,11 +67,6 @@ export const GATEWAY_FINDINGS = {
     remedy:
       "The gateway's log names the agent. Unless it is closed to gateways on purpose, check the gateway's client certificate and the route to the agent's HTTP port.",
   },
-  'ambiguous-writes': {
-    severity: 'warning',
-    when: 'In the last day, and since the last election, a gateway accepted a write that could be meant for several hosts.',
-    remedy: `The gateway's log names the client. Make it use unique IDs or \`X-Proconsul-Node\`, then set ${advice('GATEWAY_AMBIGUOUS_WRITES')}.`,
-  },
   'held-requests': {
     severity: 'warning',
     when: "In the last day, and since the last election, one address had over 200 held requests at a gateway without a limit. They can use up a proxy's connections.",
@@ -129,21 +124,6 @@ export const GATEWAY_CONDITIONS = {
     ...STATE,
     finding: 'no-outage-discovery',
     text: 'discovery will fail without servers, because GATEWAY_ACL_CACHE_TTL is not set',
-  },
-  'shared-id': {
-    ...EVENT,
-    finding: 'ambiguous-writes',
-    text: 'it accepted a write to an ID that several agents have',
-  },
-  'taken-check-id': {
-    ...EVENT,
-    finding: 'ambiguous-writes',
-    text: 'it accepted a check ID that another service has',
-  },
-  'unnamed-node': {
-    ...EVENT,
-    finding: 'ambiguous-writes',
-    text: 'it accepted node maintenance or a node check that names no agent',
   },
   'held-requests': { ...EVENT, finding: 'held-requests', text: 'it has many held requests from one address' },
   missing: {

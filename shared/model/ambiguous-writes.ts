@@ -1,6 +1,6 @@
 /** Writes through a gateway that do not say which host they are meant for. */
 
-/** Set by a gateway that refuses ambiguous writes, so that the servers decide between simultaneous registrations. */
+/** Set by a gateway, so that the servers decide between simultaneous registrations. */
 export const UNIQUE_CHECKS_HEADER = 'x-proconsul-unique-checks';
 
 export const AMBIGUOUS_WRITE = 'Ambiguous write: ';
@@ -20,6 +20,3 @@ export function takenCheckId(id: string): Explanation {
     remedy: 'Give each check its own ID, or deregister the other check first.',
   };
 }
-
-/** The conditions under which a gateway reports such a write. */
-export type AmbiguityKind = 'shared-id' | 'taken-check-id' | 'unnamed-node';

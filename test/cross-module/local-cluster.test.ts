@@ -18,7 +18,7 @@ const INIT_FILES = {
   'management.token': 'management\n',
   'server1/agent.json': agentJson('server1'),
   'client/agent.json': agentJson('client'),
-  'gateway/gateway.env': 'GATEWAY_NODES=from-init\nGATEWAY_AMBIGUOUS_WRITES=refuse\nGATEWAY_TOKEN=gateway\n',
+  'gateway/gateway.env': 'GATEWAY_NODES=from-init\nGATEWAY_TOKEN=gateway\n',
 };
 
 /** Replaces `proconsul init`. */

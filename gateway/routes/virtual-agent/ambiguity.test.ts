@@ -9,7 +9,7 @@ test.each([
 ])('if the servers describe no instances, the agents reveal %s', async (_, addresses, status, left) => {
   const pool = await FakePool.start(['s1'], ['c1', 'c2']);
   onTestFinished(() => pool.stop());
-  const gateway = await openTestApp(pool, { ambiguousWrites: 'refuse' });
+  const gateway = await openTestApp(pool);
   onTestFinished(() => gateway.stop());
   for (const [i, Address] of addresses.entries())
     pool.node(`c${i + 1}`).services.set('web', { ID: 'web', Service: 'web', Address, Port: 80 });

@@ -1,13 +1,12 @@
 /**
  * Detects writes that could be meant for several hosts. Each guard returns the response that refuses the write, or
- * undefined to let it proceed, possibly with a warning.
+ * undefined to let it proceed.
  */
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { ASSIGNED_NODE_HEADER } from '../../../shared/http/placement-headers.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
-import type { AmbiguityKind } from '../../../shared/model/ambiguous-writes.ts';
 import {
   ambiguityText,
   type Explanation,
@@ -25,6 +24,9 @@ import { type Location, locate } from './lookup.ts';
 
 type Refusal = Promise<UpstreamResponse | undefined>;
 
+/** A `shared` ID belongs to the claimant already, and to another service too. Claiming it again changes nothing. */
+type Verdict = 'free' | 'shared' | UpstreamResponse;
+
 const SELECTING_HEADERS = new Set([ASSIGNED_NODE_HEADER.toLowerCase()]);
 
 /** A check ID that a registration gives to a service, or to the node if `serviceId` is empty. */
@@ -34,7 +36,6 @@ export interface CheckClaim {
 }
 
 interface Ambiguity extends Explanation {
-  readonly kind: AmbiguityKind;
   readonly candidates: readonly Described[];
 }
 
@@ -43,26 +44,25 @@ const REMOVE_FROM_CATALOG = 'Remove the entries of a dead agent with /v1/catalog
 const MAX_LISTED = 10;
 /** Maximum permissions in one authorization request. */
 const MAX_PERMISSIONS = 64;
-/** A mere warning must not use up a Worker's subrequests. */
-const MAX_LOOKUPS_TO_WARN = 8;
 
 const withUniqueChecks = derivedHeaders((headers) => [...headers, UNIQUE_CHECKS_HEADER, '1']);
 
 /** Guards a write to an ID that different instances have on several agents. */
 export async function guardSharedId(context: Context, call: IdCall, location: Location): Refusal {
   if (call.action === 'remove' && hasOnlyRivalCopies(location))
-    return decide(context, call, {
-      kind: 'shared-id',
+    return refuse(context, call, {
       problem: `several copies from Consul have the service ID ${JSON.stringify(call.id)}`,
       remedy: 'Remove one with the command that "proconsul doctor" prints.',
       candidates: [],
     });
-  if (call.request.kind.isRead || visibleHolders(location).length < 2) return undefined;
-  const candidates = await writable(context, call, await described(context, call, location));
+  // A dead host sends no heartbeats.
+  const mayBeMeant = ({ node }: Described) => node.isAlive || call.action !== 'heartbeat';
+  if (call.request.kind.isRead || visibleHolders(location).filter(mayBeMeant).length < 2) return undefined;
+  const holders = await described(context, call, location);
+  const candidates = await writable(context, call, holders.filter(mayBeMeant));
   if (new Set(candidates.map(identityOf)).size < 2) return undefined;
   const hasDead = candidates.some(({ node }) => !node.isAlive);
-  return decide(context, call, {
-    kind: 'shared-id',
+  return refuse(context, call, {
     problem: `several agents have the ${call.kind} ID ${JSON.stringify(call.id)}`,
     remedy: hasDead ? `${NAME_THE_AGENT} ${REMOVE_FROM_CATALOG}` : NAME_THE_AGENT,
     candidates,
@@ -77,26 +77,29 @@ export async function claimCheckIds(
   send: Dispatch,
 ): Promise<UpstreamResponse> {
   const { request } = call;
-  const refusal = claims.length > 0 ? await guardCheckIds(context, call, claims) : undefined;
-  if (refusal !== undefined) return refusal;
-  if (!refuses(context)) return send(request);
+  const verdict = await judgeClaims(context, call, claims);
+  if (typeof verdict === 'object') return verdict;
+  if (verdict === 'shared') return send(request);
   const response = await send({ ...request, headers: withUniqueChecks(request.headers) });
   // The servers refuse the loser of a race without listing the candidates.
-  return (response.status === 400 && (await guardCheckIds(context, call, claims))) || response;
+  const afterwards = response.status === 400 && (await judgeClaims(context, call, claims));
+  return typeof afterwards === 'object' ? afterwards : response;
 }
 
-async function guardCheckIds(context: Context, call: Call, claims: readonly CheckClaim[]): Refusal {
-  // An ID of the default form contains its service's, and is not worth a lookup.
+async function judgeClaims(context: Context, call: Call, claims: readonly CheckClaim[]): Promise<Verdict> {
+  // An ID that contains its service's, as an agent's and the client library's defaults do, is not worth a lookup.
   const chosen = claims.filter(
-    ({ id, serviceId }) => ![id, id.replace(/:\d+$/, '')].includes(`service:${serviceId}`),
+    ({ id, serviceId }) =>
+      id !== `heartbeat:${serviceId}` && ![id, id.replace(/:\d+$/, '')].includes(`service:${serviceId}`),
   );
-  const guarded = refuses(context) ? chosen : chosen.slice(0, MAX_LOOKUPS_TO_WARN);
   // The header selects the caller's instance, but a check ID is taken on any agent.
   const request = { ...call.request, headers: withoutHeaders(call.request.headers, SELECTING_HEADERS) };
-  const refusals = await inParallel(guarded, context.width, ({ id, serviceId }) =>
-    guardCheckId(context, { ...call, request, action: 'register', kind: 'check', id }, serviceId),
+  const verdicts = await inParallel(chosen, context.width, ({ id, serviceId }) =>
+    judgeClaim(context, { ...call, request, action: 'register', kind: 'check', id }, serviceId),
   );
-  return refusals.find((refusal) => refusal !== undefined);
+  return (
+    verdicts.find((each) => typeof each === 'object') ?? (verdicts.includes('shared') ? 'shared' : 'free')
+  );
 }
 
 /** Guards a write that affects every instance on a node. */
@@ -105,15 +108,14 @@ export async function guardNodeWrite(context: Context, call: Call, subject: stri
   const nodes = context.pool.nodes().filter(({ isAlive, name }) => isAlive || name !== '');
   const agents = new Map(nodes.map((node) => [nameOf(node), { node }]));
   if (agents.size < 2) return undefined;
-  return decide(context, call, {
-    kind: 'unnamed-node',
+  return refuse(context, call, {
     problem: `${subject} affects every instance on a node, and this gateway has several nodes`,
     remedy: NAME_THE_AGENT,
     candidates: [...agents.values()],
   });
 }
 
-async function guardCheckId(context: Context, call: IdCall, serviceId: string): Refusal {
+async function judgeClaim(context: Context, call: IdCall, serviceId: string): Promise<Verdict> {
   const holders = await described(context, call, await locate(context, call));
   // An undescribed check can be this service's only on a node that has the service.
   const own =
@@ -125,10 +127,10 @@ async function guardCheckId(context: Context, call: IdCall, serviceId: string): 
       ? instance.ID.toLowerCase() !== serviceId.toLowerCase()
       : !own.some((each) => each.node === node),
   );
-  if (candidates.length === 0) return undefined;
+  if (candidates.length === 0) return 'free';
+  if (candidates.length < holders.length) return 'shared';
   context.owners.delete(call);
-  return decide(context, call, {
-    kind: 'taken-check-id',
+  return refuse(context, call, {
     ...takenCheckId(call.id),
     candidates,
   });
@@ -158,21 +160,9 @@ function identityOf({ node, instance }: Described): unknown {
   return instance?.Address ? `${instance.ID} ${instance.Address} ${instance.Port}`.toLowerCase() : node;
 }
 
-function refuses({ settings }: Context): boolean {
-  return settings.ambiguousWrites === 'refuse';
-}
-
-async function decide(
-  context: Context,
-  call: Call,
-  { kind, problem, remedy, candidates }: Ambiguity,
-): Refusal {
-  const text = ambiguityText({ problem, remedy });
-  if (refuses(context))
-    return textResponse(400, `${text} ${NOTHING_CHANGED}${await listing(context, call, candidates)}`);
-  call.warn(text);
-  await context.reportAmbiguity(kind, problem, call.request);
-  return undefined;
+async function refuse(context: Context, call: Call, ambiguity: Ambiguity): Promise<UpstreamResponse> {
+  const candidates = await listing(context, call, ambiguity.candidates);
+  return textResponse(400, `${ambiguityText(ambiguity)} ${NOTHING_CHANGED}${candidates}`);
 }
 
 /** One line for each candidate on a node that the caller may read. */

@@ -8,7 +8,6 @@ import type { Scope } from '../../http/scope.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { OwnedKind, SendToAgent } from './agents.ts';
-import type { ReportAmbiguity } from './ambiguity-reports.ts';
 import type { OwnerCache } from './owner-cache.ts';
 import type { SilenceDetector } from './silent-agents.ts';
 
@@ -49,7 +48,6 @@ export interface Context extends Upstream {
   readonly owners: OwnerCache;
   readonly silence: SilenceDetector;
   readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'has'>;
-  readonly reportAmbiguity: ReportAmbiguity;
   readonly logger: Logger;
   /** The maximum number of concurrent requests per call. */
   readonly width: number;

@@ -1,11 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { runCase } from './testing/run-case.ts';
 
-test.each(['maintenance', 'add check', 'read'])(
-  "%s waits for a floating service's new agent, although an unreachable agent has the ID too",
-  async (request) => {
+test.each([
+  ['maintenance', 400],
+  ['add check', 400],
+  ['read', 200],
+])(
+  '%s gets %i while a floating service moves, and an unreachable agent has the ID too',
+  async (request, status) => {
     const situation = { instance: 'local and floating', holder: 'ejected', servers: 'up', placedAtMs: 1000 };
-    expect(await runCase({ backend: 'proconsul', request, ...situation })).toMatchObject({ status: 200 });
+    expect(await runCase({ backend: 'proconsul', request, ...situation })).toMatchObject({ status });
   },
 );
 

@@ -80,6 +80,7 @@ test('a heartbeat waits until its service is reassigned from a dead agent', asyn
   const beat = put('/v1/agent/check/pass/service:web?note=later');
   const check = put('/v1/agent/check/register', '{"Name":"more","ServiceID":"web","TTL":"1m"}');
   pool.placements.set('web', 'c3');
+  pool.node('c2').services.clear();
   await eventually(
     () => pool.node('c3').requests.some((line) => line.includes('/check/pass/')),
     'a first try',

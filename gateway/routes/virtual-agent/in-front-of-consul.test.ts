@@ -180,7 +180,6 @@ describe("a service that refers to its agent's machine", () => {
     expect(await warningFor({ Name: 'lower-case', address: '10.0.0.5' })).toBeNull();
     expect(await warningFor({ Name: 'web', ID: 'local' })).toBeNull();
     expect(await warningFor({ Name: 'named' }, { 'X-Proconsul-Node': 'c1' })).toBeNull();
-    expect((await put('agent/check/register', { Name: 'c', TTL: '1m' })).warning).not.toContain('no address');
   });
 
   test.each([

@@ -426,13 +426,13 @@ async function askConsul(context: Context, call: IdCall, known: PoolNode | undef
 
 /** Asks every agent, unless `first` has the ID and other holders are of no interest. */
 async function askAgents(
-  { sendTo, settings, width }: Context,
+  { sendTo, width }: Context,
   call: IdCall,
   nodes: readonly PoolNode[],
   first: PoolNode | undefined,
 ): Promise<Answers> {
   const ask = async (node: PoolNode) => [node, await askAgent(sendTo, node, call)] as const;
-  const isGuarded = settings.ambiguousWrites === 'refuse' && !['heartbeat', 'read'].includes(call.action);
+  const isGuarded = !['heartbeat', 'read'].includes(call.action);
   const needsAll = isGuarded || assignedNodeOf(call.request) !== undefined;
   const asked = first && (await ask(first));
   if (typeof asked?.[1] === 'object' && !needsAll) return new Map([asked]);

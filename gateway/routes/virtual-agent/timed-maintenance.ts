@@ -8,7 +8,6 @@ import {
   NEEDS_ENABLE,
   parseMaintenanceMs,
   TEMPORARILY,
-  TIMED_MAINTENANCE_LEVEL,
   TIMED_UNSUPPORTED,
 } from '../../../shared/model/timed-maintenance.ts';
 import { errorText, headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
@@ -17,10 +16,6 @@ import type { Upstream } from '../../upstream/attempt.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 
 const UNSUPPORTED = textResponse(400, TIMED_UNSUPPORTED);
-const NAME_THE_NODE = textResponse(
-  400,
-  `This gateway cannot confirm that every agent would end the maintenance, so name one with X-Proconsul-Node, or call it directly. ${TIMED_UNSUPPORTED}`,
-);
 
 /** The value of `for`, if this request enables maintenance with one. */
 export function durationOf({ kind: { operation }, target }: PoolRequest): string | undefined {
@@ -41,18 +36,6 @@ export async function sendTimed(
   if (poller.backend().product === 'consul') return UNSUPPORTED;
   const response = await send({ ...request, target: withQuery(request.target, 'enable', TEMPORARILY) });
   return response.status === 400 && isTimedRefusal(await errorText(response)) ? UNSUPPORTED : response;
-}
-
-/** Some agents would apply a broadcast that others refuse. */
-export function refusalOfBroadcast(
-  { pool }: Pick<Upstream, 'pool'>,
-  request: PoolRequest,
-): UpstreamResponse | undefined {
-  if (durationOf(request) === undefined) return undefined;
-  const nodes = pool.nodes().filter(({ isAlive, name }) => isAlive || name !== '');
-  return nodes.length > 1 && nodes.some(({ level }) => level < TIMED_MAINTENANCE_LEVEL)
-    ? NAME_THE_NODE
-    : undefined;
 }
 
 /** A retry keeps the first attempt's end. The servers see to that if the caller has its own idempotency key, which covers `for`. */

@@ -23,10 +23,8 @@ import { OwnerCache } from './owner-cache.ts';
 import { homesOf } from './plans.ts';
 import { checksIn, fieldOf } from './registration-body.ts';
 import { detectSilentAgents } from './silent-agents.ts';
-import { refusalOfBroadcast } from './timed-maintenance.ts';
 
-export type VirtualAgentOptions = Upstream &
-  Pick<Context, 'live' | 'dispatch' | 'tokens' | 'reportAmbiguity' | 'logger'>;
+export type VirtualAgentOptions = Upstream & Pick<Context, 'live' | 'dispatch' | 'tokens' | 'logger'>;
 
 /** Directs a request to the named agent, overriding routing. */
 export const NODE_HEADER = 'x-proconsul-node';
@@ -164,9 +162,7 @@ function strategiesOf(context: Context): Readonly<Record<Routing, Strategy>> {
     'merge-health': ({ request }) => fanOut.mergeHealth(request),
     'every-agent': ({ request }) => broadcast(request),
     'node-maintenance': async (call) =>
-      refusalOfBroadcast(context, call.request) ??
-      (await guardNodeWrite(context, call, 'node maintenance')) ??
-      broadcast(call.request),
+      (await guardNodeWrite(context, call, 'node maintenance')) ?? broadcast(call.request),
     'named-agent': async () => textResponse(403, LEAVE_REFUSED),
     'any-agent': ({ request }) => dispatch(request),
   };

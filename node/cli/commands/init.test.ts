@@ -69,7 +69,6 @@ test('each configuration has the server addresses and only the secrets it needs'
     GATEWAY_TOKEN: initial_gateway,
     GATEWAY_STALE_IF_ERROR: '2h',
     GATEWAY_ACL_CACHE_TTL: '2h',
-    GATEWAY_AMBIGUOUS_WRITES: 'refuse',
     GATEWAY_MAX_HELD_PER_ADDRESS: '100',
     GATEWAY_STATE_DIR: join(config('server2').data_dir, 'gateway'),
   });

@@ -39,34 +39,38 @@ test('every gateway with a condition is listed once, and a healthy process hides
 
 test('a state lasts 30 s and an event a day, and neither makes the leader expect reports', async () => {
   const { listAfter, send } = leader();
-  await send('g', ['log-lines-lost', 'shared-id']);
+  await send('g', ['log-lines-lost', 'held-requests']);
   expect([await listAfter(30), await listAfter(1), await listAfter(86_369), await listAfter(1)]).toEqual([
-    ['g log-lines-lost', 'g shared-id'],
-    ['g shared-id'],
-    ['g shared-id'],
+    ['g log-lines-lost', 'g held-requests'],
+    ['g held-requests'],
+    ['g held-requests'],
     [],
   ]);
 });
 
 test('a shutdown ends states but not events, and late counts do not undo it', async () => {
   const { listAfter, send } = leader();
-  await send('g', ['agent-unreachable', 'shared-id'], { presence: 'running' });
+  await send('g', ['agent-unreachable', 'held-requests'], { presence: 'running' });
   await send('g', [], { presence: 'stopped' });
   await send('g', [], { counts: COUNTS });
-  expect([await listAfter(0), await listAfter(60)]).toEqual([['g shared-id'], ['g shared-id']]);
+  expect([await listAfter(0), await listAfter(60)]).toEqual([['g held-requests'], ['g held-requests']]);
 });
 
 test("unknown kinds, the leader's own kinds and an agent's claims about gateways are ignored", async () => {
   const { listAfter, reports, send } = leader();
   await send('g', ['from-the-future', 'constructor', 'missing']);
-  await reports.receive('agent', { name: 'n1', presence: 'running', conditions: [{ kind: 'shared-id' }] });
+  await reports.receive('agent', {
+    name: 'n1',
+    presence: 'running',
+    conditions: [{ kind: 'held-requests' }],
+  });
   expect([await listAfter(0), await listAfter(60)]).toEqual([[], []]);
 });
 
 test('a flood of one condition is bounded, and evicts no other', async () => {
   const { listAfter, send } = leader();
   await send('g', ['certificate-ended']);
-  for (let i = 0; i < 1000; i++) await send(String(i).padEnd(5000, 'x'), ['shared-id']);
+  for (let i = 0; i < 1000; i++) await send(String(i).padEnd(5000, 'x'), ['held-requests']);
   const listed = await listAfter(0);
   expect(listed).toContain('g certificate-ended');
   expect(listed.length).toBeLessThan(500);

@@ -1,4 +1,4 @@
-/** Ambiguous and mistaken agent writes on a cluster from `init`, through a gateway that refuses and one that warns. */
+/** Ambiguous and mistaken agent writes on a cluster from `init`. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -112,14 +112,11 @@ describe('an ID on several agents', () => {
     expect([await healthyOn('team0'), await healthyOn('team1')]).toEqual([['client1'], []]);
   });
 
-  test('a gateway that only warns removes all, and tells the client, its log and doctor', async () => {
-    expect(await doctor()).not.toContain('ambiguous');
+  test('a gateway that is told to warn refuses too, and logs that the setting is ignored', async () => {
     await onEachClient(() => ({ ID: 'old-名', Name: 'old' }));
-    const warning = expect.stringContaining('several agents have the service ID "old-\\u540d"');
-    expect(await put(lax, 'service/deregister/old-名')).toEqual({ ...OK, warning });
-    expect(await healthyOn('old')).toEqual([]);
-    await expect.poll(() => lax.process.output()).toMatch(/ambiguous write.*old-/);
-    await expect.poll(doctor).toMatch(/Warning: ambiguous-writes: .*\n.*GATEWAY_AMBIGUOUS_WRITES=refuse/);
+    expect((await put(lax, 'service/deregister/old-名')).status).toBe(400);
+    expect(await healthyOn('old')).toEqual(['client1', 'client2']);
+    expect(lax.process.output()).toContain('GATEWAY_AMBIGUOUS_WRITES has no effect');
   });
 });
 
@@ -133,10 +130,7 @@ test('node maintenance needs a node', async () => {
   expect(await marked()).toEqual(['client2']);
   await cluster.cli(strict, ['maint', '-enable', '-node=client1']);
   expect((await cluster.cli(strict, ['maint'])).output).toMatch(/client1.*client2/s);
-  expect(await cluster.cli(lax, ['maint', '-disable'])).toEqual({
-    code: 0,
-    output: expect.stringContaining('Warning: Ambiguous write'),
-  });
+  for (const { name } of cluster.clients) await cluster.cli(strict, ['maint', '-disable', `-node=${name}`]);
   expect(await marked()).toEqual([]);
 });
 

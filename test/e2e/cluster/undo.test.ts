@@ -19,7 +19,7 @@ let gateway: TestGateway;
 
 beforeAll(async () => {
   agent = await startDevAgent({}, ['-hcl=undo_window = "24h"']);
-  gateway = await startTestGateway(agent.url, { GATEWAY_AMBIGUOUS_WRITES: 'refuse' });
+  gateway = await startTestGateway(agent.url);
 });
 
 afterAll(async () => {

@@ -19,7 +19,7 @@ const site = {};
 
 beforeAll(async () => {
   site.agent = await startDevAgent({}, []);
-  site.gateway = await startTestGateway(site.agent.url, { GATEWAY_AMBIGUOUS_WRITES: 'refuse' });
+  site.gateway = await startTestGateway(site.agent.url);
   await fetch(`${site.gateway.url}/v1/kv/bench/1`, { method: 'PUT', body: 'mine' });
   await fetch(`${site.gateway.url}/v1/agent/service/register`, { method: 'PUT', body: '{"Name":"bench"}' });
   await eventually(async () => 'consul' in (await read('catalog/services')));

@@ -17,7 +17,6 @@ const WEB = { Name: 'web', Address: '198.51.100.1', Check: { TTL: '1h', Status: 
 const run = (scenario: (cluster: SecuredCluster) => Promise<void>) =>
   SecuredCluster.run(scenario, undefined, {
     hasSecondGateway: true,
-    gatewaySettings: { GATEWAY_AMBIGUOUS_WRITES: 'refuse' },
   });
 const assignedAgent = async (cluster: SecuredCluster, id = 'web'): Promise<string> =>
   (await cluster.ok('GET', `internal/proconsul/holders/service/${id}`)).Carrier;

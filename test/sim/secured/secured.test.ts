@@ -154,7 +154,7 @@ describe("the caller's token", () => {
       expect(await register(PAY, { ...a, via: 'client1' })).toBe(200);
       await revokeA();
       for (const path of ['agent/service/maintenance/p1', 'agent/maintenance'])
-        for (const via of ['client1', 'gateway'])
+        for (const via of path === 'agent/maintenance' ? ['client1'] : ['client1', 'gateway'])
           for (const enable of [true, false]) {
             expect(await put(`${path}?enable=${enable}`, { via })).toBe(200);
             await expectInstances([enable ? 'client1 critical' : 'client1 passing'], 0);

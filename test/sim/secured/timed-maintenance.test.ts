@@ -197,14 +197,6 @@ test('a deregistration ends it, and a service that becomes its agent’s own kee
     await expectEnd(cluster, endMs);
   }));
 
-test('a request for all nodes warns of any node whose maintenance has no end', () =>
-  SecuredCluster.run(async (cluster) => {
-    await cluster.ok('PUT', 'agent/maintenance?enable=true', { via: 'server2' });
-    expect(warningOf(await cluster.call('PUT', 'agent/maintenance?enable=true&for=1m'))).toBeDefined();
-    await cluster.sleep(65_000);
-    expect(await cluster.ok('GET', 'health/state/critical')).toMatchObject([{ Node: 'server2' }]);
-  }));
-
 describe.each([SERVICE, 'agent/maintenance'])("%s, when the agent's clock jumps forward,", (path) => {
   const HOUR_MS = 3_600_000;
   async function jumped(cluster, duration, byMs) {

@@ -31,7 +31,6 @@ export interface Case extends Situation {
   /** The gateway has read the service before anything fails. */
   readonly isCached?: boolean;
   readonly isWorker?: boolean;
-  readonly refusesAmbiguity?: boolean;
   readonly headers?: Record<string, string>;
 }
 
@@ -54,7 +53,6 @@ export async function runCase(given: Case): Promise<Result> {
     settings: parseSettings({
       GATEWAY_NODES: cluster.seeds.join(','),
       GATEWAY_DISCOVERY: String(given.holder !== 'unlisted'),
-      GATEWAY_AMBIGUOUS_WRITES: given.refusesAmbiguity ? 'refuse' : 'warn',
       GATEWAY_RETRY_DEADLINE: '5s',
     }),
     transport: cluster,
@@ -111,6 +109,10 @@ export function resultLine({ status, text, headers, tookMs, requests }: Result):
     ([line, { length }]) =>
       line.replace(/\/v1\/(agent\/|internal\/proconsul\/)?/, '') + (length > 1 ? ` ×${length}` : ''),
   );
-  const response = [status, text.startsWith('{') ? '{…}' : text, ...headers.map((line) => `[${line}]`)];
+  const response = [
+    status,
+    text.startsWith('{') ? '{…}' : text.replace(/\n */g, ' '),
+    ...headers.map((line) => `[${line}]`),
+  ];
   return `${response.filter(Boolean).join(' ')} | ${(tookMs / 1000).toFixed(1)} s | ${sent.join(', ')}`;
 }

@@ -24,13 +24,7 @@ import {
   GATEWAY_UNREACHABLE,
   LEADER_UNREACHABLE,
 } from './floating.ts';
-import {
-  AGENT_NEVER_REACHED,
-  AMBIGUOUS_WRITES,
-  GATEWAY_MISSING,
-  HELD_REQUESTS,
-  NO_OUTAGE_DISCOVERY,
-} from './gateways.ts';
+import { AGENT_NEVER_REACHED, GATEWAY_MISSING, HELD_REQUESTS, NO_OUTAGE_DISCOVERY } from './gateways.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
@@ -118,7 +112,6 @@ const ALL: readonly FindingKind[] = [
   AGENT_NEVER_REACHED,
   CONSUMERS_DOWN,
   UNKNOWN_NAME,
-  AMBIGUOUS_WRITES,
   HELD_REQUESTS,
   REGISTRATION_MISTAKE,
   LARGE_SERVICES,

@@ -19,8 +19,6 @@ export const GATEWAY_MISSING = reported('gateway-missing');
 
 export const AGENT_NEVER_REACHED = reported('agent-never-reached');
 
-export const AMBIGUOUS_WRITES = reported('ambiguous-writes');
-
 export const HELD_REQUESTS = reported('held-requests');
 
 export const NO_OUTAGE_DISCOVERY = reported('no-outage-discovery');
