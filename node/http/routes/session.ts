@@ -1,8 +1,9 @@
 /** `/v1/session/*`. */
 
-import { notFound } from '../../../shared/errors.ts';
+import { badRequest, notFound } from '../../../shared/errors.ts';
 import { parseDurationNs } from '../../../shared/formats/durations.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
+import type { Static } from '../../../shared/model/schema.ts';
 import { SessionRequest } from '../../../shared/model/session.ts';
 import { emptyJson } from '../../lib/go-json.ts';
 import {
@@ -47,6 +48,8 @@ async function create(request: HttpRequest): Promise<Reply> {
   const { NodeChecks, Checks, ...rest } = given;
   const { Node } = given;
   const isFloating = (Node === undefined || Node === null) && isFloatingRequest(request);
+  const hasOwnEnd = (given.ServiceChecks ?? []).length > 0 || parseDurationNs(given.TTL || '0') !== 0;
+  if (isFloating && !hasOwnEnd && namesOnlyLiveness(given)) throw badRequest(NO_NODE_TO_WATCH);
   const args = {
     ...rest,
     Node: Node ?? (isFloating ? '' : request.context.config.nodeName),
@@ -55,15 +58,23 @@ async function create(request: HttpRequest): Promise<Reply> {
     ...effectiveChecks(NodeChecks, Checks),
   };
   const ID = await write(request, sessionCreate, args);
-  const hasCheck = args.NodeChecks.length > 0 || (given.ServiceChecks ?? []).length > 0;
-  const isEndless = Checks === null && !hasCheck && parseDurationNs(given.TTL || '0') === 0;
+  const isEndless = Checks === null && args.NodeChecks.length === 0 && !hasOwnEnd;
   return jsonReply({ ID }, request.isPretty, warningHeaders(isEndless ? [ENDLESS] : []));
 }
 
 const ENDLESS =
   'With "Checks": null and no TTL, this session and its locks outlive a failure of their holder. Set a TTL, or name a check.';
 
+const NO_NODE_TO_WATCH =
+  'A session that is created through a gateway has no node, so serfHealth would never end it. Set "Node" to the node whose failure should end it, or set a "TTL" and renew the session.';
+
 const DEFAULT_CHECKS = ['serfHealth'];
+
+/** An empty `Checks` overrides `NodeChecks`. */
+function namesOnlyLiveness({ Checks, NodeChecks }: Static<typeof SessionRequest>): boolean {
+  const named = Checks?.length === 0 ? [] : [...(Checks ?? []), ...(NodeChecks ?? [])];
+  return named.length > 0 && named.every((id) => id.toLowerCase() === 'serfhealth');
+}
 
 /** Reconciles the deprecated `Checks` with `NodeChecks`. A null `Checks` removes only the default check. */
 function effectiveChecks(

@@ -18,6 +18,7 @@ test("a dead namesake does not stop a live instance's heartbeats, but makes its 
     cluster.kill('client2');
     await cluster.sleep(20_000);
     await cluster.ok('PUT', 'agent/check/pass/service:web');
+    await cluster.sleep(1000);
     expect(await cluster.resolve('web')).toEqual([cluster.ipOf('client1')]);
     expect((await cluster.call('PUT', 'agent/service/deregister/web')).text).toMatch(/client2 \(dead\)/);
     expect((await cluster.call('PUT', 'agent/maintenance?enable=true')).text).toMatch(/client2 \(dead\)/);
