@@ -14,15 +14,8 @@ import { SlotMap } from '../../shared/collections/slots.ts';
 import { textHash } from '../../shared/collections/text-hash.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { collect } from '../../shared/http/body.ts';
-import { responseMemory } from '../../shared/http/response-memory.ts';
-import {
-  discard,
-  headerOf,
-  isBuffered,
-  type StreamedResponse,
-  type UpstreamResponse,
-} from '../http/message.ts';
+import { tryBuffering } from '../http/buffering.ts';
+import { discard, headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {
   type Dispatch,
@@ -56,8 +49,6 @@ export interface Coalescer {
 const MIN_SHARED_WAIT_MS = 30_000;
 /** Watchers with different waits get queries of their own only while less than this share of the capacity is in use. */
 const SPARE_SHARE = 1 / 8;
-/** A larger response takes so long to receive that its callers are better off with requests of their own. */
-const MAX_SHARED_BYTES = 32 * 1024 * 1024;
 
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
@@ -360,7 +351,7 @@ function distribute(
   else {
     const resend = ({ cancel, mayWait, resolve, reject }: Caller) =>
       dispatch({ ...withWait(request, 1), cancel, mayWait }).then(resolve, reject);
-    bufferForAll({ receivedMs: clock.monotonicMs(), ...response }).then(
+    tryBuffering({ receivedMs: clock.monotonicMs(), ...response }).then(
       (result) => {
         if (isBuffered(result)) return distribute(result, served, request, dispatch, clock);
         first.resolve(result);
@@ -369,24 +360,6 @@ function distribute(
       // The body broke off, and no retry covers it any more.
       () => inBatches(served, resend, clock),
     );
-  }
-}
-
-/** @returns the response, buffered if memory allows */
-async function bufferForAll(response: StreamedResponse): Promise<UpstreamResponse> {
-  let heldBytes = response.bufferedBytes ?? 0;
-  responseMemory.add(heldBytes);
-  try {
-    const body = await collect(response.body, MAX_SHARED_BYTES, (bytes) => {
-      heldBytes += bytes;
-      responseMemory.add(bytes);
-      return responseMemory.fits(0);
-    });
-    return body instanceof Uint8Array
-      ? { ...response, body }
-      : { ...response, body, bufferedBytes: heldBytes };
-  } finally {
-    responseMemory.add(-heldBytes);
   }
 }
 

@@ -7,7 +7,8 @@ import type { Recursor } from '../../shared/dns/recursion.ts';
 import { createResolver, type DnsResolver } from '../../shared/dns/resolver.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { credentials, expectBuffered, jsonOf } from '../http/message.ts';
+import { buffered } from '../http/buffering.ts';
+import { credentials, jsonOf } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';
 import { createHttpLookups, type ReadThrough } from './dns-lookups.ts';
@@ -31,7 +32,7 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
   const resolvers = new LruCache<string, DnsResolver>(MAX_RESOLVERS);
   const retryForMs = Math.min(RETRY_FOR_MS, upstream.settings.retryDeadlineMs);
   const readPool: ReadThrough = async (target, headers) =>
-    expectBuffered(await dispatch({ ...internalRead(target, headers), isUrgent: true, retryForMs }));
+    buffered(await dispatch({ ...internalRead(target, headers), isUrgent: true, retryForMs }), target);
   let { datacenter } = upstream.settings;
 
   const mayBeConsul = async (): Promise<boolean> => {

@@ -1,7 +1,5 @@
 /** Requests and responses in the plain form that the gateway's layers exchange and cache. */
 
-import { ConsulError } from '../../shared/errors.ts';
-
 /** Alternating names and values, in wire order and with their original case. */
 export type HeaderList = readonly string[];
 
@@ -46,14 +44,6 @@ const decoder = new TextDecoder();
 
 export function isBuffered(response: UpstreamResponse): response is BufferedResponse {
   return response.body instanceof Uint8Array;
-}
-
-/** @throws ConsulError if the response is streamed */
-export function expectBuffered(response: UpstreamResponse): BufferedResponse {
-  if (isBuffered(response)) return response;
-  response.body.cancel().catch(() => undefined);
-  const text = 'A response exceeded GATEWAY_RESPONSE_BUFFER_LIMIT (-response-buffer-limit).';
-  throw new ConsulError('too-large', 500, text);
 }
 
 /** Whether `Response` refuses a body with this status. */

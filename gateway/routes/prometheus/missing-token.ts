@@ -5,7 +5,7 @@ import { textHash } from '../../../shared/collections/text-hash.ts';
 import { type Clock, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { discard, headerOf, isBuffered, jsonOf, type UpstreamResponse } from '../../http/message.ts';
+import { headerOf, jsonOf, type UpstreamResponse } from '../../http/message.ts';
 import type { ScrapeRead, Selection } from './selection.ts';
 
 /**
@@ -64,7 +64,6 @@ async function seesNoNode({ datacenterQuery }: Selection, read: ScrapeRead, cloc
 }
 
 function isCurrentAndEmpty(response: UpstreamResponse): boolean {
-  if (!isBuffered(response)) discard(response);
   if (response.status !== 200 || headerOf(response.headers, 'x-proconsul-stale') !== undefined) return false;
   const nodes = jsonOf(response);
   return Array.isArray(nodes) && nodes.length === 0;

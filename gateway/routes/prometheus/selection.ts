@@ -2,9 +2,9 @@
 
 import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
+import { buffered } from '../../http/buffering.ts';
 import {
   type BufferedResponse,
-  expectBuffered,
   type HeaderList,
   isRecord,
   parseJson,
@@ -58,7 +58,7 @@ export interface Selection {
 }
 
 /** Reads a path and query with the caller's credentials. */
-export type ScrapeRead = (target: string) => Promise<UpstreamResponse>;
+export type ScrapeRead = (target: string) => Promise<BufferedResponse>;
 
 export type SelectServices = (selection: Selection, read: ScrapeRead) => Promise<readonly string[]>;
 
@@ -77,7 +77,7 @@ export function catalogRoute(
       // Prometheus repeats a scrape that timed out. Unfinished ones would pile up and slow down the next.
       gone?.isCancelled
         ? Promise.reject(new ConsulError('shutting-down', 503, 'The client disconnected.'))
-        : readFromView(path, credentials, IDLE_MS);
+        : readFromView(path, credentials, IDLE_MS).then((response) => buffered(response, path));
     const select: SelectServices = async (selection, readList) => {
       const services = await selectedServices(selection, readList);
       onSelected?.(services, selection.datacenter);
@@ -185,8 +185,7 @@ class UnexpectedResponse extends Error {
   }
 }
 
-export function expectOk(response: UpstreamResponse): BufferedResponse {
-  const buffered = expectBuffered(response);
-  if (buffered.status !== 200) throw new UnexpectedResponse(buffered);
-  return buffered;
+export function expectOk(response: BufferedResponse): BufferedResponse {
+  if (response.status !== 200) throw new UnexpectedResponse(response);
+  return response;
 }
