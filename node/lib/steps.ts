@@ -16,6 +16,14 @@ export function runToCompletion<T>(result: T | Steps<T>): T {
   return step.value;
 }
 
+/** Runs each step in a turn of its own. */
+export async function runInTurns<T>(steps: Steps<T>): Promise<T> {
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done === true) return step.value;
+    await new Promise(setImmediate);
+  }
+}
+
 const ITEMS_PER_STEP = 64;
 
 /** Converts a value or steps to steps. */

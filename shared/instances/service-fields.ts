@@ -7,14 +7,17 @@ import { weightsProblem } from '../catalog/weights.ts';
 import type { Service } from '../model/catalog.ts';
 import { CRASH_DETECTION_META } from '../model/floating.ts';
 
-const ANY_ADDRESSES: ReadonlySet<string> = new Set(['0.0.0.0', '::', '[::]']);
+/** Whether this is a wildcard address, which can be bound but not dialed. */
+export function isAnyAddress(address: string): boolean {
+  return /^(?:0\.0\.0\.0|\[?(?:::|(?:0{1,4}:){7}0{1,4})\]?)$/.test(address);
+}
 
 /** @returns the message of Consul's API, or undefined if the fields are valid */
 export function fieldsProblem(
   service: Partial<Pick<Service, 'Address' | 'Meta' | 'Port' | 'Ports' | 'Weights'>>,
   admits: AdmitsKey,
 ): string | undefined {
-  if (ANY_ADDRESSES.has(service.Address ?? '')) return 'Invalid service address';
+  if (isAnyAddress(service.Address ?? '')) return 'Invalid service address';
   const ports = portsProblem(service);
   if (ports !== undefined) return `Invalid Ports: ${ports}`;
   const weights = weightsProblem(service.Weights);

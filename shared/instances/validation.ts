@@ -7,6 +7,7 @@ import { weightsProblem } from '../catalog/weights.ts';
 import { checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import { idOf } from './canonical-definition.ts';
 import { RULES } from './mistakes.ts';
+import { isAnyAddress } from './service-fields.ts';
 
 /** Whether the cluster admits extended Meta keys is a separate question. */
 export function definitionProblem(definition: ServiceDefinition): string | undefined {
@@ -14,7 +15,7 @@ export function definitionProblem(definition: ServiceDefinition): string | undef
   if (Name === '') return 'a name is required';
   if (['.', '..'].includes(idOf(definition))) return 'an ID cannot be "." or ".."';
   if (idOf(definition).toLowerCase() === 'consul') return 'the ID "consul" is reserved for the servers';
-  if (['0.0.0.0', '::', '[::]'].includes(Address)) return `${Address} is not a valid service address`;
+  if (isAnyAddress(Address)) return `${Address} is not a valid service address`;
   const portProblem = RULES.port(definition);
   if (portProblem !== undefined) return portProblem;
   if (

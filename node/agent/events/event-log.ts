@@ -5,6 +5,7 @@ import type { Service } from '../../../shared/model/catalog.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
 import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
+import { WorkMeter } from '../../lib/filter/work-meter.ts';
 import { decodeUserEvent, EVENT_VERSION } from './event-payload.ts';
 
 /** Prefix of a user event's name in gossip. */
@@ -66,23 +67,31 @@ export function createEventLog(options: EventLogOptions): EventLog {
   };
 }
 
+/** CPU time for which one event's filters may block the event loop. */
+const MAX_MATCHING_US = 400_000;
+const tooSlow = () => new PatternError('the filter takes too long');
+
 /**
  * An invalid filter matches nothing. Agents validate filters before firing, so it comes from a foreign
  * sender.
  */
 function matchesFilters(event: UserEvent, { nodeName, services, log }: EventLogOptions): boolean {
   try {
-    if (event.nodeFilter !== '' && !compilePattern(event.nodeFilter)(nodeName)) return false;
+    const meter = new WorkMeter(tooSlow);
+    if (event.nodeFilter !== '' && !compilePattern(event.nodeFilter, meter)(nodeName)) return false;
     if (event.serviceFilter === '') return true;
-    const matchesService = compilePattern(event.serviceFilter);
-    const matchesTag = event.tagFilter === '' ? undefined : compilePattern(event.tagFilter);
+    const matchesService = compilePattern(event.serviceFilter, meter);
+    const matchesTag = event.tagFilter === '' ? undefined : compilePattern(event.tagFilter, meter);
+    const endUs = process.threadCpuUsage().user + MAX_MATCHING_US;
     for (const [id, { Tags }] of services()) {
+      meter.reset();
       if (matchesService(id) && (matchesTag === undefined || (Tags ?? []).some(matchesTag))) return true;
+      if (process.threadCpuUsage().user > endUs) throw tooSlow();
     }
     return false;
   } catch (error) {
     if (!(error instanceof PatternError)) throw error;
-    log.error('failed to parse a filter of the event', { event: event.name, error: error.message });
+    log.error('failed to apply a filter of the event', { event: event.name, error: error.message });
     return false;
   }
 }

@@ -10,7 +10,8 @@ import {
 } from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
-import { compileFilter } from '../../lib/filter/apply.ts';
+import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
+import { runInTurns } from '../../lib/steps.ts';
 import { agentCheck, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permitWrite } from '../authorize.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
@@ -42,14 +43,13 @@ export const agentCheckHandlers = withoutNamespaces({
 
 async function list(request: HttpRequest): Promise<Reply> {
   // Here, and only here, Consul reports a bad selector without the usual prefix.
-  const matchesFilter = compileFilter(HealthCheck, request.query.text('filter'), '');
+  const filter = compileFilter(HealthCheck, request.query.text('filter'), '');
   const listed = [...agentOf(request).checks().values()].filter(
     (check) => !isHiddenFromGateway(request, check.ServiceID),
   );
   const { headers, items } = await filterByAcl(request, 'agentChecks', listed);
-  const shown = items
-    .filter(matchesFilter)
-    .map((check): [string, unknown] => [check.CheckID, agentCheck(check)]);
+  const matching = await runInTurns(matchingItems(filter, items));
+  const shown = matching.map((check): [string, unknown] => [check.CheckID, agentCheck(check)]);
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
 }
 

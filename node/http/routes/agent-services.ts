@@ -14,7 +14,8 @@ import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { MOVE_CHECKS_HEADER, ServicePatch } from '../../../shared/model/service-patch.ts';
 import { AclFilter } from '../../acl/caller.ts';
-import { compileFilter } from '../../lib/filter/apply.ts';
+import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
+import { runInTurns } from '../../lib/steps.ts';
 import { catalogServiceNodes } from '../../rpc/endpoints.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
@@ -49,15 +50,14 @@ export const agentServiceHandlers = withoutNamespaces({
 });
 
 async function list(request: HttpRequest): Promise<Reply> {
-  const matchesFilter = compileFilter(Service, request.query.text('filter'));
+  const filter = compileFilter(Service, request.query.text('filter'));
   const listed = [...agentOf(request).services().values()].filter(
     (service) => !isHiddenFromGateway(request, service.ID),
   );
   const { headers, items } = await filterByAcl(request, 'agentServices', listed);
   const { datacenter } = request.context.config;
-  const shown = items
-    .filter(matchesFilter)
-    .map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
+  const matching = await runInTurns(matchingItems(filter, items));
+  const shown = matching.map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
 }
 

@@ -4,7 +4,8 @@ import { badRequest, ConsulError, refused, toConsulError } from '../../../shared
 import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import { type AgentSelf, BUILD_DATE, CONSUL_API_VERSION, Member } from '../../../shared/model/agent.ts';
 import type { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
-import { applyFilter } from '../../lib/filter/apply.ts';
+import { filterInSteps } from '../../lib/filter/apply.ts';
+import { runInTurns } from '../../lib/steps.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
@@ -76,7 +77,7 @@ async function members(request: HttpRequest): Promise<Reply> {
   }
   const list = agentOf(request).members(isWan);
   const { headers, items } = await filterByAcl(request, 'agentMembers', (list ?? []).map(memberJson));
-  const matching = applyFilter(Member, request.query.text('filter'), [...items]);
+  const matching = await runInTurns(filterInSteps(Member, request.query.text('filter'), items));
   return jsonReply(list === null ? null : matching, request.isPretty, headers);
 }
 

@@ -8,7 +8,8 @@ import {
   IntentionDefinition,
   type IntentionSource,
 } from '../../../shared/model/intention.ts';
-import { applyFilter } from '../../lib/filter/apply.ts';
+import { filterInSteps } from '../../lib/filter/apply.ts';
+import { runInTurns } from '../../lib/steps.ts';
 import { configEntryList } from '../../rpc/endpoints.ts';
 import {
   authorizeConnection,
@@ -39,9 +40,10 @@ export const intentionHandlers = {
 };
 
 function list(request: HttpRequest): Promise<Reply> {
-  return serveAll(request, (all, headers) =>
-    jsonReply(applyFilter(Intention, request.query.text('filter'), all), request.isPretty, headers),
-  );
+  return serveAll(request, async (all, headers) => {
+    const matching = await runInTurns(filterInSteps(Intention, request.query.text('filter'), all));
+    return jsonReply(matching, request.isPretty, headers);
+  });
 }
 
 function byId(request: HttpRequest): Promise<Reply> {
@@ -162,7 +164,7 @@ async function deleteExact(request: HttpRequest): Promise<Reply> {
 /** Reads all intentions, highest precedence first, and passes them to `render`. */
 function serveAll(
   request: HttpRequest,
-  render: (all: Intention[], headers: readonly string[]) => Reply,
+  render: (all: Intention[], headers: readonly string[]) => Reply | Promise<Reply>,
 ): Promise<Reply> {
   const args = { kind: INTENTIONS_KIND, filter: '' };
   return serveValue(request, configEntryList, args, PLAIN_READ, (entries, headers) =>

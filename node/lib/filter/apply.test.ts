@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { BLANK_CHECK, HealthCheck, HealthEntry, ServiceNode } from '../../../shared/model/catalog.ts';
 import type { Schema } from '../../../shared/model/schema.ts';
 import { runToCompletion } from '../steps.ts';
-import { compileFilter, filterInSteps } from './apply.ts';
+import { compileFilter, matchingItems } from './apply.ts';
 
 const instance = (id: string, rest: object) => ({
   ID: '',
@@ -212,19 +212,29 @@ describe('invalid expressions', () => {
   });
 });
 
-it('aborts a filter that exceeds the time limit', () => {
-  let seconds = 0;
-  const clock = { monotonicMs: () => 1000 * seconds++ };
-  const nodes = (count: number) =>
-    Array.from(
-      { length: count },
-      (): HealthCheck => ({ ...BLANK_CHECK, Node: 'n', CreateIndex: 1, ModifyIndex: 1 }),
+describe('the work of a filter', () => {
+  const checks = (count, Output) => Array(count).fill({ ...BLANK_CHECK, Output });
+  const filter = compileFilter(HealthCheck, 'Output matches "x[ab]{100}"');
+
+  it('is done in short steps, up to a time limit', () => {
+    let seconds = 0;
+    const clock = { monotonicMs: () => 1000 * seconds++ };
+    const long = 'a'.repeat(4096);
+    expect([...matchingItems(filter, checks(4, long), clock)]).toHaveLength(4);
+    expect(() => runToCompletion(matchingItems(filter, checks(9, long), clock))).toThrow(
+      'the filter takes too long',
     );
-  expect(() => runToCompletion(filterInSteps(HealthCheck, 'Node == n', nodes(9), clock))).toThrow(
-    'the filter takes too long',
-  );
-  seconds = 0;
-  expect(runToCompletion(filterInSteps(HealthCheck, 'Node == n', nodes(4), clock))).toHaveLength(4);
+    expect([...matchingItems(filter, checks(100, 'short'), clock)]).toHaveLength(0);
+  });
+
+  it.each([
+    ['one pattern', 'Output matches "x[ab]{100}"'],
+    ['many searches', Array(100).fill('Output contains "b"').join(' or ')],
+  ])('is limited for one item, with %s', (_, expression) => {
+    const matches = compileFilter(HealthCheck, expression);
+    expect(() => matches({ Output: 'a'.repeat(200_000) })).toThrow('the filter takes too long');
+    expect(matches({ Output: 'a'.repeat(100_000) })).toBe(false);
+  });
 });
 
 it.each(['Node.PeerName', 'Node.Partition', 'Service.PeerName', 'Checks.PeerName'])(

@@ -1,17 +1,19 @@
 /** Evaluates `?filter` expressions on lists of objects. */
 
 import { type Clock, realEnv } from '../../../shared/env.ts';
-import { refused } from '../../../shared/errors.ts';
+import { type ConsulError, refused } from '../../../shared/errors.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { isList, isMap, isStruct, type Schema, text } from '../../../shared/model/schema.ts';
 import type { Sliceable } from '../lazy-list.ts';
-import { mapInChunks, runToCompletion, type Steps } from '../steps.ts';
+import type { Steps } from '../steps.ts';
 import { type Expression, FilterSyntaxError, type Match, type Operator, parseFilter } from './parser.ts';
 import { compilePattern, MAX_PATTERN_COST, PatternError } from './pattern.ts';
 import { patternCost } from './pattern-cost.ts';
+import { WorkMeter } from './work-meter.ts';
 
 type Predicate = (value: unknown) => boolean;
+type MeteredMatch = Match & { readonly meter: WorkMeter };
 
 const PREFIX = 'Failed to create boolean expression evaluator: ';
 /** Fields that expressions cannot select. */
@@ -19,38 +21,57 @@ const HIDDEN: readonly string[] = ['Config', 'Definition', 'CreateIndex', 'Modif
 
 /** The evaluation time limit. Legitimate filters stay far below it, even on the largest catalogs. */
 const TIME_LIMIT_MS = 5000;
+/** A few milliseconds at worst. */
+const WORK_PER_STEP = 200_000;
+/** The work of building or visiting an item, and of one comparison. */
+const [ITEM_WORK, TEST_WORK] = [200, 4];
+const CHUNK_ITEMS = 64;
+
+/** A compiled expression. Throws ConsulError if one item is too much work. */
+export interface Filter extends Predicate {
+  /** The work that the latest call took. */
+  readonly meter: WorkMeter;
+}
 
 /**
  * Returns the matching items in order. An empty expression returns the list itself.
  *
- * @param clock defaults to the real clock, because the limit bounds actual CPU time
- * @throws ConsulError like `compileFilter`, or if evaluation exceeds the time limit, which a crafted regular
- * expression can cause
+ * @throws ConsulError like `compileFilter` and `matchingItems`
  */
 export function* filterInSteps<T, List extends Sliceable<T>>(
   schema: Schema<T>,
   expression: string,
   items: List,
-  { monotonicMs }: Pick<Clock, 'monotonicMs'> = realEnv.clock,
 ): Steps<List | T[]> {
-  if (expression === '') return items;
-  const predicate = compileFilter(schema, expression);
-  let leftMs = TIME_LIMIT_MS;
-  return yield* mapInChunks(items, (chunk) => {
-    let beforeMs = monotonicMs();
-    return chunk.filter((item) => {
-      const nowMs = monotonicMs();
-      leftMs -= nowMs - beforeMs;
-      beforeMs = nowMs;
-      if (leftMs < 0) throw refused('the filter takes too long: simplify its regular expressions');
-      return predicate(item);
-    });
-  });
+  return expression === '' ? items : yield* matchingItems(compileFilter(schema, expression), items);
 }
 
-/** `filterInSteps` for short lists. */
-export function applyFilter<T>(schema: Schema<T>, expression: string, items: T[]): T[] {
-  return runToCompletion(filterInSteps(schema, expression, items));
+/**
+ * @param clock defaults to the real clock, because the limit bounds actual CPU time
+ * @throws ConsulError if evaluation exceeds the time limit, which a crafted regular expression can cause
+ */
+export function* matchingItems<T>(
+  filter: Filter,
+  items: Sliceable<T>,
+  { monotonicMs }: Pick<Clock, 'monotonicMs'> = realEnv.clock,
+): Steps<T[]> {
+  const matching: T[] = [];
+  let [leftMs, stepStartMs, work] = [TIME_LIMIT_MS, monotonicMs(), 0];
+  for (let at = 0; at < items.length; at += CHUNK_ITEMS)
+    for (const item of items.slice(at, at + CHUNK_ITEMS)) {
+      if (filter(item)) matching.push(item);
+      work += ITEM_WORK + filter.meter.used;
+      if (work < WORK_PER_STEP) continue;
+      leftMs -= monotonicMs() - stepStartMs;
+      if (leftMs < 0) throw tooSlow();
+      yield;
+      [stepStartMs, work] = [monotonicMs(), 0];
+    }
+  return matching;
+}
+
+function tooSlow(): ConsulError {
+  return refused('the filter takes too long: simplify its regular expressions');
 }
 
 /**
@@ -59,12 +80,18 @@ export function applyFilter<T>(schema: Schema<T>, expression: string, items: T[]
  * @param selectorPrefix the prefix of invalid-selector errors
  * @throws ConsulError with Consul's message if the expression is malformed or invalid for the schema
  */
-export function compileFilter(schema: Schema, expression: string, selectorPrefix = PREFIX): Predicate {
-  if (expression === '') return () => true;
+export function compileFilter(schema: Schema, expression: string, selectorPrefix = PREFIX): Filter {
+  const meter = new WorkMeter(tooSlow);
+  if (expression === '') return Object.assign(() => true, { meter });
   try {
     const parsed = parseFilter(expression);
     refuseCostlyPatterns(parsed, MAX_PATTERN_COST + expression.length);
-    return compiled(parsed, schema);
+    const predicate = compiled(parsed, schema, meter);
+    const filter = (item: unknown) => {
+      meter.reset();
+      return predicate(item);
+    };
+    return Object.assign(filter, { meter });
   } catch (thrown) {
     if (!(thrown instanceof FilterSyntaxError || thrown instanceof InvalidExpression)) throw thrown;
     throw refused((thrown.message.startsWith('Selector ') ? selectorPrefix : PREFIX) + thrown.message);
@@ -91,20 +118,20 @@ function refuseCostlyPatterns(expression: Expression, maxCost: number): void {
   if (total > maxCost) throw new InvalidExpression('the regular expressions are too large together');
 }
 
-function compiled(expression: Expression, schema: Schema): Predicate {
-  if (expression.kind === 'match') return testAt(schema, expression.selector, expression);
+function compiled(expression: Expression, schema: Schema, meter: WorkMeter): Predicate {
+  if (expression.kind === 'match') return testAt(schema, expression.selector, { ...expression, meter });
   if (expression.kind === 'not') {
-    const of = compiled(expression.of, schema);
+    const of = compiled(expression.of, schema, meter);
     return (item) => !of(item);
   }
   // Chains are right-associative and can be long, so iterate instead of recursing.
   const operands: Predicate[] = [];
   let rest: Expression = expression;
   while (rest.kind === expression.kind && 'left' in rest) {
-    operands.push(compiled(rest.left, schema));
+    operands.push(compiled(rest.left, schema, meter));
     rest = rest.right;
   }
-  operands.push(compiled(rest, schema));
+  operands.push(compiled(rest, schema, meter));
   return expression.kind === 'and'
     ? (item) => operands.every((predicate) => predicate(item))
     : (item) => operands.some((predicate) => predicate(item));
@@ -114,7 +141,7 @@ function compiled(expression: Expression, schema: Schema): Predicate {
  * Compiles the remainder of a selector. A missing field has its zero value, a missing map key has a fixed
  * result per operator, and an object list matches if any element does.
  */
-function testAt(schema: Schema, [part, ...rest]: readonly string[], match: Match): Predicate {
+function testAt(schema: Schema, [part, ...rest]: readonly string[], match: MeteredMatch): Predicate {
   if (part === undefined) return testOf(schema, match);
   if (isList(schema) && isStruct(schema.of)) {
     const predicate = testAt(schema.of, [part, ...rest], match);
@@ -150,17 +177,26 @@ const KINDS: Readonly<Record<string, readonly [operators: readonly Operator[], z
   objects: [SIZED],
 };
 
-function testOf(schema: Schema, { operator, selector, value }: Match): Predicate {
+function testOf(schema: Schema, { meter, operator, selector, value }: MeteredMatch): Predicate {
   const name = selector.join('.');
   const [operators, zero] = KINDS[isList(schema) && isStruct(schema.of) ? 'objects' : schema.is] ?? [];
   if (!operators?.includes(operator))
     throw new InvalidExpression(`Invalid match operator "${operator}" for selector "${name}"`);
-  const predicate = positiveTest(operator, value, schema, name);
+  const predicate = positiveTest(operator, value, schema, name, meter);
   const isNegated = operator.includes('Not');
-  return (found) => predicate(found ?? zero) !== isNegated;
+  return (found) => {
+    meter.add(TEST_WORK);
+    return predicate(found ?? zero) !== isNegated;
+  };
 }
 
-function positiveTest(operator: Operator, value: string, { is }: Schema, name: string): Predicate {
+function positiveTest(
+  operator: Operator,
+  value: string,
+  { is }: Schema,
+  name: string,
+  meter: WorkMeter,
+): Predicate {
   switch (operator) {
     case 'Equal':
     case 'Not Equal': {
@@ -172,18 +208,21 @@ function positiveTest(operator: Operator, value: string, { is }: Schema, name: s
       return isEmptyJson;
     case 'In':
     case 'Not In':
-      return (found) => isIn(value, found);
+      return (found) => {
+        if (typeof found === 'string' || Array.isArray(found)) meter.add(found.length);
+        return isIn(value, found);
+      };
     case 'Matches':
     case 'Not Matches':
-      return patternTest(value);
+      return patternTest(value, meter);
     default:
       return operator satisfies never;
   }
 }
 
-function patternTest(value: string): Predicate {
+function patternTest(value: string, meter: WorkMeter): Predicate {
   try {
-    const matches = compilePattern(value);
+    const matches = compilePattern(value, meter);
     return (found) => typeof found === 'string' && matches(found);
   } catch (thrown) {
     if (!(thrown instanceof PatternError)) throw thrown;

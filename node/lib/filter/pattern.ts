@@ -5,6 +5,7 @@
 
 import { RE2JSSyntaxException, RE2Set } from 're2js';
 import { patternCost } from './pattern-cost.ts';
+import type { WorkMeter } from './work-meter.ts';
 
 /** `message` is Go's: ``error parsing regexp: missing closing ]: `[` ``. */
 export class PatternError extends Error {
@@ -20,10 +21,11 @@ export const MAX_PATTERN_COST = 40_000;
 const CACHE_BYTES_PER_INSTRUCTION = 1024;
 
 /**
+ * @param meter is charged for the worst case of each test
  * @returns a function that tests for a match anywhere in a text, unless the pattern is anchored
  * @throws PatternError
  */
-export function compilePattern(source: string): (text: string) => boolean {
+export function compilePattern(source: string, meter?: WorkMeter): (text: string) => boolean {
   refuseCostlyPattern(source);
   // Unlike `RE2JS.compile`, a set builds no one-pass tables for an anchored pattern. They can take 8 MiB and 70 ms.
   const set = new RE2Set(RE2Set.UNANCHORED, 0, (patternCost(source) + 2) * CACHE_BYTES_PER_INSTRUCTION);
@@ -33,8 +35,12 @@ export function compilePattern(source: string): (text: string) => boolean {
     throw error instanceof RE2JSSyntaxException ? syntaxError(error, source) : error;
   }
   set.compile();
-  if (set.prog.numInst() > MAX_INSTRUCTIONS) throw tooLarge(source);
-  return (text) => set.match(text).length > 0;
+  const instructions = set.prog.numInst();
+  if (instructions > MAX_INSTRUCTIONS) throw tooLarge(source);
+  return (text) => {
+    meter?.add(instructions * (text.length + 1));
+    return set.match(text).length > 0;
+  };
 }
 
 /** @throws PatternError if compiling the pattern would take too long */

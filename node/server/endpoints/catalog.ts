@@ -2,6 +2,7 @@
 
 import { portsProblem } from '../../../shared/catalog/service-ports.ts';
 import { refused } from '../../../shared/errors.ts';
+import { isAnyAddress } from '../../../shared/instances/service-fields.ts';
 import {
   type DeregisterRequest,
   Node,
@@ -10,7 +11,7 @@ import {
   ServiceNode,
 } from '../../../shared/model/catalog.ts';
 import type { CheckReport } from '../../../shared/model/check-report.ts';
-import { applyFilter, compileFilter } from '../../lib/filter/apply.ts';
+import { compileFilter, filterInSteps, matchingItems } from '../../lib/filter/apply.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { AclView } from '../../rpc/access.ts';
 import {
@@ -29,6 +30,7 @@ import { listNodes, listServices, nodeServices, serviceNodes } from '../../state
 import { withoutEmptyFields } from '../../state/catalog/catalog-records.ts';
 import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog/catalog-writes.ts';
 import { isBulkReport, reportChecks } from '../../state/catalog/check-reports.ts';
+import { requireEntriesFit } from '../../state/catalog/instance-size.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
@@ -78,20 +80,20 @@ export const catalogHandlers = [
   },
   readFromTables(catalogServiceNodes, listInstances),
   changesOf(catalogServiceChanges, listInstances),
-  readFromTables(catalogNodeServices, (tables, args) => {
+  readFromTables(catalogNodeServices, function* (tables, args) {
     const result = nodeServices(tables, args.node);
     const found = result.value;
     // A bad filter is refused even when there is nothing to apply it to.
-    const services = applyFilter(Service, args.filter, found?.Services ?? []);
+    const services = yield* filterInSteps(Service, args.filter, found?.Services ?? []);
     if (found === null) return { ...result, value: null };
     const byId = Object.fromEntries(services.map((service): [string, Service] => [service.ID, service]));
     return { ...result, value: { Node: found.Node, Services: byId } };
   }),
   // Consul shows null, not an empty list, when the node has no services at all.
-  readFromTables(catalogNodeServiceList, (tables, args) => {
+  readFromTables(catalogNodeServiceList, function* (tables, args) {
     const result = nodeServices(tables, args.node);
     const found = result.value;
-    const services = applyFilter(Service, args.filter, found?.Services ?? []);
+    const services = yield* filterInSteps(Service, args.filter, found?.Services ?? []);
     if (found === null) return { ...result, value: { Node: null, Services: null } };
     return {
       ...result,
@@ -101,6 +103,7 @@ export const catalogHandlers = [
   writeByCommand(catalogRegister, [registered], (args, context, tables) => {
     const request = registration(args, context.datacenter);
     const { Node: node, Service: service } = request;
+    requireEntriesFit(tables, [{ node, service, checks: request.Checks ?? [] }]);
     const admission = args.IsMetaAccepted
       ? ({ admitsMetaKeys: true } as const)
       : entryAdmission(context, tables, service ? [{ node, service }] : []);
@@ -194,11 +197,6 @@ export function namedService(service: ServiceRegistration): ServiceRegistration 
   return { ...service, ID: id, Service: name };
 }
 
-/** Whether this is a wildcard address, which can be bound but not dialed. */
-function isAnyAddress(address: string): boolean {
-  return /^0\.0\.0\.0$/.test(address) || /^\[?(?:::|(?:0{1,4}:){7}0{1,4})\]?$/.test(address);
-}
-
 /** @throws ConsulError if the ID is not a UUID */
 export function checkNodeId(id: string): void {
   const problem = uuidProblem(id);
@@ -228,5 +226,6 @@ function serviceNames(
   { nodeMeta, filter }: ServiceNamesArgs,
   canReadNode?: (node: string) => boolean,
 ): Steps<QueryResult<Record<string, string[]>>> {
-  return listServices(tables, nodeMeta, filter ? compileFilter(ServiceNode, filter) : undefined, canReadNode);
+  const compiled = filter ? compileFilter(ServiceNode, filter) : undefined;
+  return listServices(tables, nodeMeta, compiled && ((all) => matchingItems(compiled, all)), canReadNode);
 }

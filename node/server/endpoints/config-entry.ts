@@ -8,7 +8,7 @@ import {
   isConfigEntryKind,
 } from '../../../shared/model/config-entry.ts';
 import type { Uint64 } from '../../../shared/model/schema.ts';
-import { compileFilter } from '../../lib/filter/apply.ts';
+import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
 import {
   type ConfigEntryApplyArgs,
   catalogGatewayServices,
@@ -62,14 +62,14 @@ export const configEntryHandlers = [
     refuseUnknownKind(args.kind);
     return configEntry(tables, args.kind, args.name);
   }),
-  readFromTables(configEntryList, (tables, args) => {
+  readFromTables(configEntryList, function* (tables, args) {
     const { kind, filter } = args;
     if (kind === '') return configEntriesOfKind(tables, kind);
     refuseUnknownKind(kind);
     const result = configEntriesOfKind(tables, kind);
     return {
       ...result,
-      value: filter ? result.value.filter(compileFilter(configEntrySchema(kind), filter)) : result.value,
+      value: yield* matchingItems(compileFilter(configEntrySchema(kind), filter ?? ''), result.value),
     };
   }),
   writeByCommand(configEntryApply, [setEntry, deleteEntry, deleteUnchangedEntry], applyCommand),

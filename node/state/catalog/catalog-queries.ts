@@ -1,7 +1,8 @@
 /** Reads of the catalog: nodes, service names, instances. Results are in Consul's wire form and order. */
 
 import type { Node, Service, ServiceNode } from '../../../shared/model/catalog.ts';
-import type { Steps } from '../../lib/steps.ts';
+import { LazyList, type Sliceable } from '../../lib/lazy-list.ts';
+import { mapInChunks, type Steps } from '../../lib/steps.ts';
 import { keysUnder, nameKey } from '../collections/byte-text.ts';
 import { ALL } from '../collections/ordered-map.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
@@ -34,14 +35,14 @@ export function* listNodes(tables: Tables, nodeMeta: NodeMeta): Steps<QueryResul
 export function* listServices(
   tables: Tables,
   nodeMeta: NodeMeta,
-  matches?: (instance: ServiceNode) => boolean,
+  select?: SelectInstances,
   canReadNode: (node: string) => boolean = () => true,
 ): Steps<QueryResult<Record<string, string[]>>> {
-  if (Object.keys(nodeMeta).length === 0 && matches === undefined) {
+  if (Object.keys(nodeMeta).length === 0 && select === undefined) {
     const names = allNames(tables);
     return resultFrom(['services'], [topic.services], Object.fromEntries(names), 200 * names.size);
   }
-  const names = Object.fromEntries(yield* namesOnNodes(tables, nodeMeta, canReadNode, matches));
+  const names = Object.fromEntries(yield* namesOnNodes(tables, nodeMeta, canReadNode, select));
   return resultFrom(['nodes', 'services'], [topic.nodes, topic.services], names);
 }
 
@@ -54,6 +55,8 @@ function allNames(tables: Tables): Map<string, string[]> {
   return names;
 }
 
+type SelectInstances = (all: Sliceable<ServiceNode>) => Steps<ServiceNode[]>;
+
 /** Its services are still listed, because their names need no `node:read`. */
 const HIDDEN_NODE = { ID: '', Node: '', Address: '', TaggedAddresses: null, Meta: null };
 
@@ -61,16 +64,23 @@ function* namesOnNodes(
   tables: Tables,
   nodeMeta: NodeMeta,
   canReadNode: (node: string) => boolean,
-  matches: (instance: ServiceNode) => boolean = () => true,
+  select: SelectInstances | undefined,
 ): Steps<Map<string, string[]>> {
-  const names = new Map<string, Set<string>>();
+  const rows: (readonly [Node, Service])[] = [];
   yield* tables.instances.scanInSteps(ALL, ({ nodeKey, service }) => {
     const { node } = nodeOf(tables, nodeKey);
     const visible = canReadNode(node.Node) ? node : { ...node, ...HIDDEN_NODE };
-    if (!hasMeta(visible, nodeMeta) || !matches(flatService(visible, service))) return;
-    const tags = names.get(service.Service) ?? new Set();
-    for (const tag of service.Tags ?? []) tags.add(tag);
-    names.set(service.Service, tags);
+    if (hasMeta(visible, nodeMeta)) rows.push([visible, service]);
+  });
+  const all = LazyList.of(rows, ([node, service]) => flatService(node, service));
+  const names = new Map<string, Set<string>>();
+  yield* mapInChunks(select ? yield* select(all) : all, (instances) => {
+    for (const { ServiceName, ServiceTags } of instances) {
+      const tags = names.get(ServiceName) ?? new Set();
+      for (const tag of ServiceTags ?? []) tags.add(tag);
+      names.set(ServiceName, tags);
+    }
+    return [];
   });
   return new Map([...names].map(([name, tags]) => [name, [...tags]]));
 }
@@ -109,7 +119,7 @@ export function* instancesOf<T>(
   make: (node: NodeRecord, instance: InstanceRecord) => T,
 ): Steps<T[]> {
   const table = kind === 'connect' ? tables.instancesByConnect : tables.instancesByName;
-  const wanted = kind === 'service' ? tags.map((tag) => tag.toLowerCase()) : [];
+  const wanted = kind === 'service' ? [...new Set(tags.map((tag) => tag.toLowerCase()))] : [];
   const made: T[] = [];
   yield* table.scanInSteps(keysUnder(nameKey(service)), (instance) => {
     if (wanted.length > 0 && !hasTags(instance.service, wanted)) return;
