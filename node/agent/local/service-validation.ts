@@ -23,8 +23,10 @@ export function validateApiService(definition: ServiceDefinition, admits: Admits
   const problem = fieldsProblem(definition, admits);
   if (problem !== undefined) throw badRequest(problem);
   validateParts(definition, assertValidChecks);
-  const ofSidecar = sidecarKeysProblem(definition, admits);
-  if (ofSidecar !== undefined) throw badRequest(`Invalid Service Meta: ${ofSidecar}`);
+  // Consul acknowledges such a sidecar, which then never reaches the catalog. The servers replace invalid weights.
+  const { Weights: _, ...sidecar } = definition.Connect?.SidecarService ?? {};
+  const ofSidecar = fieldsProblem(sidecar, admits);
+  if (ofSidecar !== undefined) throw badRequest(ofSidecar);
 }
 
 /** Validates a service from a config file. @throws ConsulError, which the caller prefixes */
@@ -46,7 +48,7 @@ export function validateFileService(definition: ServiceDefinition, admits: Admit
   validateParts(definition, (checks) => checks.forEach(assertValidCheck));
 }
 
-/** Anti-entropy vouches for extended keys. A sidecar's other keys are left to the servers. */
+/** Anti-entropy vouches for extended keys. The other keys of a file's sidecar are left to the servers. */
 function sidecarKeysProblem({ Connect }: ServiceDefinition, admits: AdmitsKey): string | undefined {
   const meta = Connect?.SidecarService?.Meta ?? {};
   return extendedKeys(meta).length === 0 ? undefined : instanceMetaProblem(meta, admits);

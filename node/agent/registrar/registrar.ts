@@ -23,6 +23,7 @@ import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { catalogDefinitions, catalogHolders, floatingInventory } from '../../rpc/endpoints.ts';
+import { requireInstanceFits } from '../../state/catalog/instance-size.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
@@ -33,7 +34,7 @@ import { unknownId } from '../local/local-state.ts';
 import { serviceMaintenanceId } from '../local/maintenance.ts';
 import { ownDefinition, requireVersion } from '../local/own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from '../local/prepare.ts';
-import { serviceIdOf } from '../local/registration.ts';
+import { type BuiltCheck, serviceIdOf } from '../local/registration.ts';
 import type { Registry } from '../local/registry.ts';
 import { sidecarIdOf } from '../local/sidecar.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
@@ -157,6 +158,9 @@ export function createRegistrar({
         [service],
         checks.map(({ check }) => check),
       );
+    // A file must not keep the agent from starting. The servers refuse its service, which is logged.
+    for (const { checks, service } of options.source === 'file' ? [] : prepared)
+      requireFits(service, checks, options.replaceExistingChecks);
     if (floats) {
       // A new service has no checks to replace, and the servers take that combination for the offer of an orphan.
       const replacesChecks = options.replaceExistingChecks && cas !== 0;
@@ -205,6 +209,17 @@ export function createRegistrar({
     const sidecarId = sidecarIdOf(mainId);
     if (cas !== undefined && prepared.length === 1 && registry.state.service(sidecarId)?.isSidecar)
       await removeService(sidecarId, caller.token);
+  }
+
+  /** @throws ConsulError 400 if the servers would refuse the resulting instance */
+  function requireFits(service: Service, checks: readonly BuiltCheck[], replacesChecks = false): void {
+    const { state } = registry;
+    const known = state.services().get(service.ID);
+    const before = known && {
+      service: known,
+      checks: state.checkIdsOf(known.ID).flatMap((id) => state.checks().get(id) ?? []),
+    };
+    requireInstanceFits(before, { service, checks: checks.map(({ check }) => check) }, replacesChecks);
   }
 
   function prepare(
@@ -281,6 +296,7 @@ export function createRegistrar({
       ownAdmission(id),
     );
     const service = updatedService(before.service, update);
+    requireFits(service, []);
     const edited = { service, token: caller.token, isSidecar: before.isSidecar, checks: [] };
     for (const part of withFormerTokens(state, [edited])) registry.applyService(part, 'api', undefined);
     const moved = update.movesChecks ? moveChecks(before.service, service) : [];
@@ -354,6 +370,8 @@ export function createRegistrar({
     const built = prepareCheck(definition, options.source, registry.prepareContext());
     authorizeRegistration(caller, nodeName, registry.state, [], [built.check]);
     const { CheckID: id } = built.check;
+    const service = registry.state.services().get(built.check.ServiceID);
+    if (service !== undefined && options.source !== 'file') requireFits(service, [built]);
     if (isFloating(built.check.ServiceID)) {
       // Below protocol level 6, servers store the status that they are sent.
       const { Status, Output } = registry.state.check(id)?.check ?? built.check;

@@ -10,6 +10,7 @@ import {
   type FloatingCheckChange,
   type FloatingDeregistration,
   type FloatingMove,
+  type FloatingPart,
   type FloatingRegistration,
   type FloatingResults,
   NODE_RESERVED,
@@ -45,8 +46,9 @@ import {
   placementChanges,
 } from '../../state/catalog/floating-records.ts';
 import { instanceDefinitions } from '../../state/catalog/instance-definitions.ts';
+import { requireInstanceFits, type SizedInstance } from '../../state/catalog/instance-size.ts';
 import { nodeInventory } from '../../state/catalog/node-inventory.ts';
-import { requireValidUpdate } from '../../state/catalog/service-update.ts';
+import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import { keysUnder, nameKey } from '../../state/collections/byte-text.ts';
@@ -136,6 +138,13 @@ export const floatingHandlers = [
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
       if (args.isClaim && isHeldElsewhere(tables, args)) throw refused(CLAIM_REFUSED.text);
       requireAdmittedKeys(tables, args, context);
+      // An orphan was accepted by the cluster that it has lost.
+      for (const part of isOrphanOffer(args) ? [] : args.parts)
+        requireInstanceFits(
+          placedInstance(tables, part.service.ID),
+          sized(part),
+          args.replaceChecks || part.isSidecar,
+        );
       const node = hostEntry(tables, { ...args.node, Datacenter: args.node.Datacenter || datacenter });
       return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
     }),
@@ -143,9 +152,12 @@ export const floatingHandlers = [
   {
     ownershipKeys: ({ id, set }: FloatingCheckChange) => keysOf(id, set),
     redact: withoutOtherTokens,
-    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }, tables) =>
-      checksChanged({ wanted: withStoredId(tables, wanted), nowMs: env.clock.nowMs() }),
-    ),
+    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }, tables) => {
+      const before = placedInstance(tables, wanted.id);
+      if (before !== undefined)
+        requireInstanceFits(before, sized({ service: before.service, checks: wanted.set }));
+      return checksChanged({ wanted: withStoredId(tables, wanted), nowMs: env.clock.nowMs() });
+    }),
   },
   {
     ownershipKeys: ({ id }: ServiceUpdate) => keysOf(id, []),
@@ -155,13 +167,18 @@ export const floatingHandlers = [
       (update, context, tables) => {
         const service = floatingService(tables, update.id);
         const hasSidecar = tables.floating.get(nameKey(update.id))?.parts[1] !== undefined;
-        if (service !== undefined)
+        if (service !== undefined) {
           requireValidUpdate(
             service,
             update,
             hasSidecar,
             floatingAdmission(context, tables, { id: update.id, isCas: false }),
           );
+          requireInstanceFits(placedInstance(tables, update.id), {
+            service: updatedService(service, update),
+            checks: [],
+          });
+        }
         return patched({ update, nowMs: context.env.clock.nowMs() });
       },
       ({ id }, _, tables) => (floatingService(tables, id) === undefined ? 0 : undefined),
@@ -247,6 +264,19 @@ function requireSameCase(tables: Tables, id: string): void {
     throw badRequest(
       `Service ID ${JSON.stringify(id)} differs only in case from ${JSON.stringify(existing)}: deregister that service or choose another ID`,
     );
+}
+
+function placedInstance(tables: Tables, id: string): SizedInstance | undefined {
+  const parts = tables.floatingByService.get(nameKey(id))?.parts;
+  const part = parts?.find(({ service }) => nameKey(service.ID) === nameKey(id));
+  return part && sized(part);
+}
+
+function sized({
+  service,
+  checks,
+}: Pick<FloatingPart, 'checks'> & Pick<SizedInstance, 'service'>): SizedInstance {
+  return { service, checks: checks.map(({ check }) => check) };
 }
 
 function keysOf(serviceId: string, checks: readonly FloatingCheck[]): string[] {

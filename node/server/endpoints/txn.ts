@@ -7,6 +7,7 @@ import type { Steps } from '../../lib/steps.ts';
 import type { AclView } from '../../rpc/access.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
 import { canReadResult } from '../../rpc/visible.ts';
+import { requireEntriesFit } from '../../state/catalog/instance-size.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import { hasLockDelay } from '../../state/kv/kv.ts';
 import type { QueryResult } from '../../state/query-result.ts';
@@ -48,6 +49,12 @@ export const txnHandlers = [
       const writes = ops.flatMap((op) =>
         op.kind === 'service' && ['set', 'cas'].includes(op.verb) ? { ...op, isCas: op.verb === 'cas' } : [],
       );
+      const checks = ops.flatMap((op) =>
+        op.kind === 'check' && ['set', 'cas'].includes(op.verb)
+          ? { node: op.check.Node, checks: [op.check] }
+          : [],
+      );
+      requireEntriesFit(tables, [...writes, ...checks]);
       return transaction({
         ops,
         ...entryAdmission(context, tables, writes),

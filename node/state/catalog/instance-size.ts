@@ -55,7 +55,8 @@ export function requireEntriesFit(tables: Tables, writes: readonly NodeWrite[]):
     return change;
   };
   for (const { node, service, checks = [] } of writes) {
-    if (service) changeOf(node, service.ID).service = service;
+    // Applying the command refuses a service without an ID.
+    if (service?.ID) changeOf(node, service.ID).service = service;
     for (const check of checks) if (check.ServiceID) changeOf(node, check.ServiceID).checks.push(check);
   }
   for (const [key, change] of changes) {
