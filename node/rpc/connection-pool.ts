@@ -24,9 +24,8 @@ import {
 import { RPC_WINDOW_BYTES, type RpcNetwork, tcpNetwork } from './network.ts';
 import { connectionLost, unreachable } from './rpc-errors.ts';
 import { type MemberView, serverMember } from './server-members.ts';
+import { MAX_REPLY_BYTES } from './whole-replies.ts';
 
-/** The limit on a buffered msgpack response. */
-const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 /** Larger JSON bodies are streamed. */
 const LONG_TEXT_BYTES = 256 * 1024;
 

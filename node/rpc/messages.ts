@@ -9,6 +9,7 @@ import { surveyMsgpack } from '../lib/msgpack-survey.ts';
 import { createPackr } from '../lib/packr.ts';
 import type { CallOptions, Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
 import { chunksOf, type JsonBody } from './chunked-body.ts';
+import { requireEncodable } from './whole-replies.ts';
 
 /** The requested response format: a value, rendered JSON or a write result. */
 export type CallKind = 'read' | 'json' | 'write';
@@ -148,6 +149,7 @@ export function unpackRequest(bytes: Uint8Array): RpcRequest {
   };
 }
 
+/** @throws ConsulError before sending anything, if the result is too large */
 export function sendReply(stream: Stream, reply: RpcReply): void {
   if (reply.kind === 'json') {
     const { body, isEmpty, meta } = reply.reply;
@@ -159,9 +161,10 @@ export function sendReply(stream: Stream, reply: RpcReply): void {
     }
   }
   // Forwarding servers relay the value, so it stays msgpack.
-  else if (reply.kind === 'read')
+  else if (reply.kind === 'read') {
+    requireEncodable(reply.reply.value, 'msgpack');
     stream.send(200, metaHead(reply.reply.meta, false), packValue(reply.reply.value));
-  else stream.send(200, '', packValue(reply.result));
+  } else stream.send(200, '', packValue(reply.result));
 }
 
 /**

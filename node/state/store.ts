@@ -63,7 +63,14 @@ export class Store {
   change<T>(index: number, nowMs: number, make: (change: Change) => T, by = ''): T {
     this.#version++;
     return transact(() =>
-      make({ tables: this.#tables, watches: this.watches, index: index + this.#indexOffset, nowMs, by }),
+      make({
+        tables: this.#tables,
+        watches: this.watches,
+        index: index + this.#indexOffset,
+        nowMs,
+        by,
+        touchedNodes: new Set(),
+      }),
     );
   }
 
@@ -74,7 +81,14 @@ export class Store {
   *changeInSteps<T>(index: number, nowMs: number, make: (change: Change) => Steps<T>, by = ''): Steps<T> {
     const tables = snapshotOf(this.#tables);
     const watches = new WatchRegistry();
-    const made = yield* make({ tables, watches, index: index + this.#indexOffset, nowMs, by });
+    const made = yield* make({
+      tables,
+      watches,
+      index: index + this.#indexOffset,
+      nowMs,
+      by,
+      touchedNodes: new Set(),
+    });
     this.#tables = tables;
     this.#version++;
     // After a bulk change it is faster to notify all watchers.

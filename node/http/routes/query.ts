@@ -16,6 +16,7 @@ import {
   preparedQueryGet,
   preparedQueryList,
 } from '../../rpc/endpoints.ts';
+import { requireEncodable } from '../../rpc/whole-replies.ts';
 import { isCachedRequest, staleIfErrorMs, throughCache } from '../cached-read.ts';
 import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { type ServeStyle, serveRead, serveValue } from '../read.ts';
@@ -174,6 +175,7 @@ async function executed(
   };
   const asFound = { ...executionJson(found), ...embeddedMeta(meta, effective, options.token) };
   const value = translatesWan(config, found.datacenter) ? withWanAddresses(asFound) : asFound;
+  requireEncodable(value, 'json');
   return {
     meta,
     body: Buffer.from(renderJson(value, request.isPretty), 'utf8'),

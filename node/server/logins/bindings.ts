@@ -10,6 +10,8 @@ import type { Tables } from '../../state/tables.ts';
 import { POLICY_NAME, ROLE_NAME, storedTemplates } from '../access/acl-grants.ts';
 import type { Identity, Validator } from './validator.ts';
 
+const MAX_VALUE_LENGTH = 1024;
+
 /** The valid bind names of each bind type. */
 const BIND_TYPES: ReadonlyMap<string, RegExp> = new Map([
   ['service', IDENTITY_NAME],
@@ -110,7 +112,8 @@ function interpolate(text: string, variables: Readonly<Record<string, string>>):
     if (typeof piece === 'string') return piece;
     const value = Object.hasOwn(variables, piece.code) ? variables[piece.code] : undefined;
     if (value === undefined) throw new Error(`unknown variable accessed: ${piece.code}`);
-    return value.toLowerCase();
+    // A claim can take megabytes, and no longer name is valid.
+    return value.slice(0, MAX_VALUE_LENGTH).toLowerCase();
   });
   return parts.join('');
 }

@@ -68,7 +68,10 @@ export function* register(change: Change, request: RegisterRequest): Steps<void>
   if (service !== null && service !== undefined) {
     prefixed('failed inserting service: ', () => ensureService(change, request.Node, service));
   }
-  for (const check of checksIn(request)) yield* ensureCheckOf(change, request.Node, check);
+  for (const check of checksIn(request)) {
+    yield* ensureCheckOf(change, request.Node, check);
+    yield;
+  }
 }
 
 function checksIn(request: RegisterRequest): CheckRegistration[] {
@@ -81,6 +84,7 @@ export function isBulkChange(tables: Tables, request: RegisterRequest): boolean 
   // Renaming a node first removes it under its old name.
   const known = request.ID ? tables.nodesById.get(request.ID.toLowerCase()) : undefined;
   return (
+    checksIn(request).length > BULK_THRESHOLD ||
     (changesNode(tables, request) && hasManyInstances(tables, nodeKey)) ||
     (known !== undefined && known.key !== nodeKey && isLargeNode(tables, known.node.Node)) ||
     checksIn(request).some((check) => isBulkCheckChange(tables, nodeKey, check, check.Status === 'critical'))

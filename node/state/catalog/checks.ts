@@ -280,6 +280,8 @@ function* touchCheck(change: Change, nodeKey: string, check: HealthCheck): Steps
   watches.touch(topic.checksInState('any'));
   watches.touch(topic.checksInState(check.Status));
   if (check.ServiceID === '') {
+    if (change.touchedNodes?.has(nodeKey)) return;
+    change.touchedNodes?.add(nodeKey);
     yield* tables.instances.scanInSteps(keysUnder(nodeKey), (instance) => {
       raiseInstance(change, instance);
       touchHealth(change, instance.service);

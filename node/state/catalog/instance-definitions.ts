@@ -27,12 +27,12 @@ export function* instanceDefinitions(
   tables: Tables,
   { id, name, isMistaken }: { readonly id: string; readonly name: string; readonly isMistaken?: boolean },
 ): Steps<QueryResult<InstanceDefinition[]>> {
-  const matches = (wanted: string, actual: string): boolean =>
-    wanted === '' || nameKey(wanted) === nameKey(actual);
+  const [idKey, serviceKey] = [nameKey(id), nameKey(name)];
+  const matches = (key: string, actual: string): boolean => key === '' || key === nameKey(actual);
   const replacementOf = yield* recentReplacements(tables);
   const value = yield* mapInChunks(tables.instances.values(), (records) =>
     records
-      .filter(({ service }) => matches(id, service.ID) && matches(name, service.Service))
+      .filter(({ service }) => matches(idKey, service.ID) && matches(serviceKey, service.Service))
       .flatMap((record) => describe(tables, record, replacementOf(record.service), !isMistaken) ?? [])
       .filter(({ Mistakes }) => !isMistaken || Mistakes !== undefined),
   );

@@ -24,18 +24,24 @@ interface Scope {
 type Part = string | ((scope: Scope) => string);
 
 const ONLY_TYPE = 'name_prefix_match';
+/** Every expression can yield the whole name. */
+const MAX_FILLED_LENGTH = 1024 * 1024;
 
 /** @throws Refusal if the template is invalid */
 export function compileTemplate(query: PreparedQueryDefinition): RenderTemplate {
   const { Name: prefix, Template: template } = query;
   if (template.Type !== ONLY_TYPE) throw new Refusal(`Bad Template.Type '${template.Type}'`);
+  let expressions = 0;
   const fillIn = filler(QueryService, query.Service, '', (text, path) => {
     const pieces = parseText(text, path);
+    expressions += pieces.filter((piece) => typeof piece !== 'string').length;
     return (scope: Scope) =>
       pieces.map((piece) => (typeof piece === 'string' ? piece : piece(scope))).join('');
   });
   const groupsOf = template.Regexp === '' ? () => undefined : compileRegexp(template.Regexp);
   return (name) => {
+    if (expressions * name.length > MAX_FILLED_LENGTH)
+      throw new Refusal('the name is too long for this query template');
     const service = fillIn({ fullName: name, prefix, groups: groupsOf(name) ?? [] }) as QueryService;
     const tags = service.Tags ?? [];
     return { ...service, Tags: template.RemoveEmptyTags ? tags.filter((tag) => tag !== '') : tags };

@@ -13,7 +13,7 @@ import { quoted } from '../catalog/catalog-writes.ts';
 import type { Change } from '../change.ts';
 import { BULK_THRESHOLD, Refusal, RolledBack } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
-import { byteText, keysFrom } from '../collections/byte-text.ts';
+import { byteText, keysFrom, keysUnder, nameKey } from '../collections/byte-text.ts';
 import { packBytes } from '../collections/packed-bytes.ts';
 import {
   deleteKey,
@@ -59,6 +59,9 @@ export function* applyTransaction(change: Change, ops: readonly TxnOp[]): Steps<
 
 /** Whether any operation reads or changes enough to need incremental apply. */
 export function isBulkTransaction(tables: Tables, ops: readonly TxnOp[]): boolean {
+  const touchesMany = (op: TxnOp) =>
+    op.kind === 'node' && tables.instances.hasMoreThan(BULK_THRESHOLD, keysUnder(nameKey(op.node.Node)));
+  if (ops.filter(touchesMany).length > 1) return true;
   return ops.some((op) => {
     if (op.kind !== 'kv') return op.verb !== 'get' && isBulkCatalogOp(tables, op);
     if (op.verb === 'delete-tree') return isLongTreeDelete(tables, op.key);
