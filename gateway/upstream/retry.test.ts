@@ -439,15 +439,15 @@ describe('a request that agents drop', () => {
   const TRANSACTION = { method: 'PUT', target: '/v1/txn' };
 
   test.each([
-    ['on Node.js', true, { replay: 'always', idempotency: 'read-only' }, 'Check their logs'],
-    ['on Workers', false, { replay: 'always', idempotency: 'read-only' }, 'Check their logs'],
-    ['with an idempotency key', true, { replay: 'once' }, 'may or may not have been made'],
-  ])('reaches only two of them %s', async (_, onNode, kind, advice) => {
+    ['on Node.js', true, { replay: 'always', idempotency: 'read-only' }, 503, 'Check their logs'],
+    ['on Workers', false, { replay: 'always', idempotency: 'read-only' }, 503, 'Check their logs'],
+    ['with an idempotency key', true, { replay: 'once' }, 502, 'may or may not have been made'],
+  ])('reaches only two of them %s', async (_, onNode, kind, status, advice) => {
     isLongRunning = onNode;
     const send = await setUp();
     script = () => 'broken';
     await expect(runUntilSettled(send(request(kind, TRANSACTION)))).rejects.toMatchObject({
-      status: 502,
+      status,
       message: expect.stringContaining(advice),
     });
     expect(requested).toHaveLength(2);

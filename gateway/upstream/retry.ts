@@ -284,11 +284,14 @@ function outcomeUnknown({ url }: PoolNode, kind: RequestKind, cause?: UpstreamEr
 }
 
 function dropped(nodes: readonly PoolNode[], kind: RequestKind, cause?: UpstreamError): ConsulError {
-  const advice =
-    kind.idempotency === 'read-only' ? 'Check their logs before you retry.' : unknownAdvice(kind);
   const urls = nodes.map(({ url }) => url).join(' and ');
-  const text = `The connections to ${urls} closed before a response arrived, so the request was not sent again. ${advice}`;
-  return new ConsulError('outcome-unknown', 502, text, { cause });
+  const text = `The connections to ${urls} closed before a response arrived, so the request was not sent again.`;
+  return kind.idempotency === 'read-only'
+    ? new ConsulError('no-servers', 503, `${text} Check their logs before you retry.`, {
+        cause,
+        applied: 'no',
+      })
+    : new ConsulError('outcome-unknown', 502, `${text} ${unknownAdvice(kind)}`, { cause });
 }
 
 function tooMany(isLongLived: boolean, processes: number | undefined): ConsulError {
