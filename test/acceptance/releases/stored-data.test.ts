@@ -75,7 +75,8 @@ test.each(TIER_RELEASES)('two of three stopped servers of %s return', async (ver
       server: true,
       bootstrap_expect: 3,
       retry_join,
-      autopilot: { cleanup_dead_servers: false },
+      // Otherwise the leader soon removes the missing server, after which the level rises anyway.
+      autopilot: { cleanup_dead_servers: false, min_quorum: 3 },
     };
     servers.push(await cluster.agent(`server${n}`, settings));
   }
@@ -88,7 +89,6 @@ test.each(TIER_RELEASES)('two of three stopped servers of %s return', async (ver
 
   for (const server of [first, second]) await server.run(CURRENT);
   expect(await eventually(() => cluster.call(second, 'kv/?recurse'))).toMatchObject(written);
-  expect(await cluster.call(first, 'status/peers')).toHaveLength(3);
   // The missing server holds back every level above the floor.
   await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === MIN_PEER_LEVEL);
 
@@ -98,6 +98,7 @@ test.each(TIER_RELEASES)('two of three stopped servers of %s return', async (ver
     expect(JSON.stringify(await changes())).toContain('_service_maintenance:floating');
     expect(await cluster.call(second, 'health/checks/floating')).toEqual([]);
   });
+  expect(await cluster.call(first, 'status/peers')).toHaveLength(3);
 });
 
 async function fill(cluster, server, hasAcls) {
