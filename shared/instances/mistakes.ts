@@ -104,5 +104,6 @@ export function checkMistakes(check: CheckDefinition): string[] {
 
 /** Correcting a malformed address replaces no host. */
 export function isOtherHost(former: string, address: string): boolean {
-  return former !== '' && former.toLowerCase() !== address.toLowerCase() && isHost(former) && isHost(address);
+  const normal = (host: string) => machineAt(host) ?? host.toLowerCase();
+  return former !== '' && normal(former) !== normal(address) && isHost(former) && isHost(address);
 }

@@ -22,6 +22,7 @@ import {
   type View,
 } from './plans.ts';
 import { deliverHeartbeat, relayed } from './relay.ts';
+import { guardReplacement } from './replacement.ts';
 import { type RetryState, retrying } from './retry.ts';
 import { type Guess, tryShortcut } from './shortcuts.ts';
 import { withRemainingDuration } from './timed-maintenance.ts';
@@ -89,7 +90,9 @@ async function attempt(
     const plan = planFor(call, location, await viewOf(context, call, location, guess, state));
     // Choosing among the holders would not turn a 404 into anything else.
     const isMoot = plan.kind === 'refuse' && plan.response.status === 404;
-    const ambiguity = isMoot ? undefined : await guardSharedId(context, call, location);
+    const ambiguity = isMoot
+      ? undefined
+      : ((await guardSharedId(context, call, location)) ?? (await guardReplacement(context, call, location)));
     return ambiguity ? refusal(ambiguity) : execute(context, current(), plan, guess);
   };
   if (call.action !== 'register') return follow(await lookUp(state.deadlineMs));

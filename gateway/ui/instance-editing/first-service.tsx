@@ -25,7 +25,7 @@ export function FirstService() {
       </EmptyState>
     );
   const header = hasAcls ? '--header "X-Consul-Token: $CONSUL_HTTP_TOKEN" ' : '';
-  const body = shellQuote('{"Name":"web","Address":"10.0.0.21","Port":80}');
+  const body = shellQuote('{"ID":"web-1","Name":"web","Address":"10.0.0.21","Port":80}');
   return (
     <EmptyState
       title="Add your first service"

@@ -41,7 +41,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
     `${instances.value?.length} ${instances.value?.some(({ checks }) => checks.every(({ status }) => status !== 'critical'))}`,
   );
   const outage = outages?.find(({ Service }) => Service === name);
-  const body = shellQuote(JSON.stringify({ Name: name, Port: 80 }));
+  const body = shellQuote(JSON.stringify({ ID: `${name}-1`, Name: name, Address: '10.0.0.21', Port: 80 }));
   return (
     <>
       <p class="up">

@@ -136,7 +136,7 @@ export const floatingHandlers = [
       if (args.node.ID !== '') checkNodeId(args.node.ID);
       if (args.parts.length === 0) throw refused('Must provide service');
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
-      if (args.isClaim && isHeldElsewhere(tables, args)) throw refused(CLAIM_REFUSED.text);
+      if (args.isClaim && needsLookup(tables, args)) throw refused(CLAIM_REFUSED.text);
       requireAdmittedKeys(tables, args, context);
       // An orphan was accepted by the cluster that it has lost.
       for (const part of isOrphanOffer(args) ? [] : args.parts)
@@ -237,8 +237,14 @@ function requireAdmittedKeys(tables: Tables, args: FloatingRegistration, context
   }
 }
 
-/** Checked before the command is logged, so that a refusal leaves the idempotency key unused. */
-function isHeldElsewhere(tables: Tables, { node, parts }: FloatingRegistration): boolean {
+/**
+ * Whether the ID is on another node, or may be a default that another host uses too. Checked before the command is logged,
+ * so that a refusal leaves the idempotency key unused.
+ */
+function needsLookup(tables: Tables, { node, parts }: FloatingRegistration): boolean {
+  const service = parts[0]?.service;
+  const stored = service?.ID === service?.Service ? floatingService(tables, service?.ID ?? '') : undefined;
+  if (stored !== undefined && stored.Address !== service?.Address) return true;
   const id = nameKey(parts[0]?.service.ID ?? '');
   return tables.nodesByServiceId.values(keysUnder(id)).some((key) => key !== nameKey(node.Node));
 }

@@ -181,7 +181,7 @@ describe('mistakes', () => {
   });
 
   test('a host that replaces another is reported until both have their own ID', async () => {
-    const register = (Address: string, ID?: string) =>
+    const register = (Address: string, ID = 'hosts') =>
       put(strict, 'service/register', { ID, Name: 'hosts', Address });
     const text = '"198.51.100.2" replaced "198.51.100.1"';
     expect([await register('198.51.100.1'), await register('198.51.100.1')]).toEqual([OK, OK]);
@@ -198,7 +198,8 @@ describe('mistakes', () => {
     const text = '"198.51.100.7" replaced "127.0.0.1"';
     await put(cluster.clients[0], 'service/register', { Name: 'local' });
     await put(strict, 'service/register', { Name: 'corrected' });
-    const register = (Name: string) => put(strict, 'service/register', { Name, Address: '198.51.100.7' });
+    const register = (Name: string) =>
+      put(strict, 'service/register', { ID: Name, Name, Address: '198.51.100.7' });
     expect((await register('local')).warning).toContain(text);
     expect(await register('corrected')).toEqual(OK);
     expect((await doctor()).split('\n').filter((line) => line.includes(text))).toEqual([

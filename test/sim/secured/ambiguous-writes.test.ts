@@ -4,7 +4,7 @@
  * @module-tag long
  */
 
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { SecuredCluster } from './cluster.ts';
 
 const REGISTER = 'agent/service/register';
@@ -54,4 +54,66 @@ test('a cluster session cannot rely on serfHealth alone', () =>
     ])
       expect([body, await create(body)]).toEqual([body, 200]);
     expect(await create({ Checks: serf }, 'client1')).toBe(200);
+  }));
+
+describe.each(['gateway', 'client1'])('a registration without ID, if the first was made at %s,', (via) => {
+  const at = (Address, rest = {}) => ({ Name: 'api', Address, Port: 80, Check: { TTL: '30s' }, ...rest });
+  const run = (scenario) =>
+    SecuredCluster.run(async (cluster) => {
+      await cluster.ok('PUT', REGISTER, { via, body: at('2001:db8::1') });
+      const register = async (body) => (await cluster.call('PUT', REGISTER, { body })).status;
+      await scenario(cluster, register);
+    });
+
+  test('replaces another host only after that has failed', () =>
+    run(async (cluster, register) => {
+      const refusal = await cluster.call('PUT', REGISTER, { body: at('192.0.2.2') });
+      expect(refusal).toMatchObject({ status: 409, text: expect.stringContaining('set "ID": "api"') });
+      await cluster.ok('PUT', 'agent/check/pass/service:api');
+      await cluster.ok('PUT', 'agent/service/maintenance/api?enable=true');
+      for (const ID of [undefined, '', null]) expect(await register(at('192.0.2.2', { ID }))).toBe(409);
+      expect(await cluster.ok('GET', 'catalog/service/api')).toMatchObject([
+        { ServiceAddress: '2001:db8::1' },
+      ]);
+      await cluster.sleep(35_000);
+      expect(await register(at('192.0.2.2'))).toBe(200);
+    }));
+
+  test('may change its port or spell its address differently, and an ID replaces or adds', () =>
+    run(async (cluster, register) => {
+      expect(await register(at('2001:DB8:0::1', { Port: 81 }))).toBe(200);
+      for (const ID of ['api', 'api-2']) expect(await register(at('192.0.2.2', { ID }))).toBe(200);
+      expect(await cluster.ok('GET', 'catalog/service/api')).toHaveLength(2);
+    }));
+
+  test('is refused while the gateway cannot reach the agent', () =>
+    run(async (cluster, register) => {
+      const [{ Node }] = await cluster.ok('GET', 'catalog/service/api');
+      cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf(Node));
+      expect(await register(at('192.0.2.2'))).toBe(409);
+    }));
+});
+
+test('of two hosts that register without ID at once, at two gateways, one is refused', () =>
+  SecuredCluster.run(
+    async (cluster) => {
+      const responses = await Promise.all(
+        ['gateway', 'gateway2'].map((via, i) =>
+          cluster.call('PUT', REGISTER, { via, body: { Name: 'api', Address: `192.0.2.${i + 1}` } }),
+        ),
+      );
+      expect(responses.map(({ status }) => status).sort()).toEqual([200, 409]);
+    },
+    undefined,
+    { hasSecondGateway: true },
+  ));
+
+test("a registration without ID replaces a dead agent's instance", () =>
+  SecuredCluster.run(async (cluster) => {
+    await cluster.ok('PUT', REGISTER, { via: 'client1', body: { Name: 'api', Port: 80 } });
+    const body = { Name: 'api', Address: '192.0.2.2', Port: 80 };
+    expect((await cluster.call('PUT', REGISTER, { body })).status).toBe(409);
+    cluster.kill('client1');
+    await cluster.sleep(20_000);
+    await cluster.ok('PUT', REGISTER, { body });
   }));
