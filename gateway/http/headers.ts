@@ -30,6 +30,7 @@ const REQUEST_ONLY = [
   // Only the gateway may set these.
   'x-proconsul-floating',
   'x-proconsul-claim',
+  'x-proconsul-final',
   'x-proconsul-placements-applied',
   'x-proconsul-unique-checks',
   'x-proconsul-cluster',

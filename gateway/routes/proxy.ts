@@ -9,6 +9,7 @@ import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
 import type { Route } from '../http/route.ts';
+import { queryValue, splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
@@ -16,7 +17,7 @@ import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/call.ts';
 import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/in-front-of-consul.ts';
 import { durationOf, sendTimed } from './virtual-agent/timed-maintenance.ts';
-import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
+import { FLOATING, NODE_HEADER, routingOf } from './virtual-agent/virtual-agent.ts';
 
 export interface AgentCallDependencies extends Upstream {
   readonly virtualAgent: Dispatch;
@@ -153,9 +154,18 @@ function routeAgentCall(
   const unreachable = poller.backend().kind === 'consul' ? namedAgentUnreachable(pool, name) : undefined;
   if (unreachable !== undefined) return Promise.resolve(unreachable);
   const node = pool.byName(name);
+  if (node?.isAlive === false && isPlainRemoval(request))
+    return virtualAgent({ ...request, headers: [...request.headers, NODE_HEADER, name] });
   if (node !== undefined) return sendTo(node, request);
   const text = pool.excluded?.has(name.toLowerCase())
     ? `Agent ${JSON.stringify(name)} is outside this gateway's pool (GATEWAY_NODES). Send the request to that agent.`
     : `No agent named ${JSON.stringify(name)} is in the pool.`;
   return Promise.resolve(textResponse(404, text));
+}
+
+/** Only the agent can compare `cas`. */
+function isPlainRemoval({ method, target }: PoolRequest): boolean {
+  const { path = '', query } = splitTarget(target);
+  const [routing] = routingOf(method, path);
+  return routing.startsWith('remove-') && queryValue(query, 'cas') === undefined;
 }

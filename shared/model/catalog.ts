@@ -450,6 +450,13 @@ export const RegisterRequest = struct('', {
     bool('Set by the leader. Rejects the request if floating services are placed on the node.'),
   ),
   IsMetaAccepted: optional(bool("The service's agent has accepted its extended Meta keys.")),
+  Repeats: optional(
+    listOf(
+      text(),
+      'Set by anti-entropy: the items that were registered before. A final removal of one rejects the request.',
+      { level: 10 },
+    ),
+  ),
 });
 export type RegisterRequest = Static<typeof RegisterRequest>;
 
@@ -473,6 +480,7 @@ export const DeregisterRequest = struct('', {
     bool('Set by anti-entropy and by the leader. Preserves the floating services placed on the node.'),
   ),
   IsRequested: optional(bool('With `KeepFloating`: the removal does not result from a failure.')),
+  IsFinal: optional(bool("The node's agent must drop the service or check too.", { level: 10 })),
 });
 export type DeregisterRequest = Static<typeof DeregisterRequest>;
 

@@ -40,7 +40,6 @@ interface Ambiguity extends Explanation {
 }
 
 const NAME_THE_AGENT = 'Name the agent in the header X-Proconsul-Node, or with -node in the CLI.';
-const REMOVE_FROM_CATALOG = 'Remove the entries of a dead agent with /v1/catalog/deregister.';
 const MAX_LISTED = 10;
 /** Maximum permissions in one authorization request. */
 const MAX_PERMISSIONS = 64;
@@ -61,10 +60,9 @@ export async function guardSharedId(context: Context, call: IdCall, location: Lo
   const holders = await described(context, call, location);
   const candidates = await writable(context, call, holders.filter(mayBeMeant));
   if (new Set(candidates.map(identityOf)).size < 2) return undefined;
-  const hasDead = candidates.some(({ node }) => !node.isAlive);
   return refuse(context, call, {
     problem: `several agents have the ${call.kind} ID ${JSON.stringify(call.id)}`,
-    remedy: hasDead ? `${NAME_THE_AGENT} ${REMOVE_FROM_CATALOG}` : NAME_THE_AGENT,
+    remedy: NAME_THE_AGENT,
     candidates,
   });
 }

@@ -2,13 +2,14 @@
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { type Applied, ConsulError } from '../../../shared/errors.ts';
-import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { FINAL_HEADER, FINAL_REMOVAL_LEVEL } from '../../../shared/model/final-removals.ts';
+import { EMPTY, errorText, headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
 import { type PoolRequest, withWait } from '../../upstream/request.ts';
 import { agentEntry, internalRequest, isUnknownId, ownersIn } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import type { Context, IdCall } from './call.ts';
-import { type Location, locate, mayFloat } from './lookup.ts';
+import { holdersOf, type Location, locate, mayFloat } from './lookup.ts';
 import * as messages from './messages.ts';
 import { type Outcome, outcomeOf, refusal, truthfully, withEffects } from './outcome.ts';
 import {
@@ -66,6 +67,20 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   if (given.action !== 'remove' || context.poller.hasLeader()) return context.withKey(run)(request);
   // A key may have to wait for a leader, which an agent-local instance does not need.
   return mayFloat(context, given).then((needsKey) => (needsKey ? context.withKey(run) : run)(request));
+}
+
+/** Deregisters what the named agent has, although that agent is dead. */
+export async function removeFromDeadAgent(
+  context: Context,
+  given: IdCall,
+  node: PoolNode,
+): Promise<UpstreamResponse> {
+  const holders = holdersOf(await locate(context, given));
+  if (!holders.some((each) => each.node === node && each.role === 'owner'))
+    return context.sendTo(node, given.request);
+  const request = withEffects(given.request);
+  const plan: Remove = { kind: 'remove', targets: [], deadNodes: [node], copies: [], warnings: [] };
+  return truthfully(request, remove(context, { ...given, request }, plan));
 }
 
 /** A blocking query that follows its service to another agent still ends on time, and so does maintenance. */
@@ -165,16 +180,31 @@ async function remove(
   const responses = [...responded.map(({ response }) => response), ...ofEarlierAttempts];
   if (missed.length > 0 && responses.every(lacksCallersInstance)) return unreachable(context, call, missed);
 
-  const removals = await removeFromCatalog(context, call, [...deadNodes, ...copies]);
+  // Consul's agents would restore the entry, and a nameless agent's entry cannot be addressed.
+  const isRecordable = context.poller.backend().kind !== 'consul';
+  const absent = [...deadNodes, ...missed.flatMap(({ node }) => (isRecordable && node.name ? node : []))];
+  const finals = await removeFromCatalog(context, call, absent, [FINAL_HEADER, '1']);
+  const removals = [...finals, ...(await removeFromCatalog(context, call, copies))];
   context.owners.delete(call);
   // A failure outweighs success, and success outweighs agents that lack the ID or have it for another team.
   const rank = ({ status }: UpstreamResponse) => [200, 403, 404].indexOf(status);
   const response = [...responses, ...removals].reduce((a, b) => (rank(b) < rank(a) ? b : a));
-  const cleared = deadNodes.filter((_, i) => removals[i] === REMOVED);
-  if (response.status === 200) await warnOfMissed(context, call, missed);
-  if (cleared.length > 0)
-    call.warn(messages.mayBeRestored(call, await messages.holderNames(context, call, cleared)));
+  const cleared = absent.filter((_, i) => finals[i]?.status === 200);
+  const isFinal = (node: PoolNode) =>
+    node.level >= FINAL_REMOVAL_LEVEL &&
+    headerOf(finals[absent.indexOf(node)]?.headers ?? [], FINAL_HEADER) === '1';
+  if (response.status === 200)
+    await warnOfMissed(
+      context,
+      call,
+      missed.filter(({ node }) => !cleared.includes(node)),
+    );
+  if (cleared.length > 0) {
+    const names = await messages.holderNames(context, call, cleared);
+    call.warn(messages.removedInAbsence(call, names, cleared.every(isFinal)));
+  }
   warnings.forEach(call.warn);
+  if (response.status === 200 && removals.includes(response)) return outcomeOf(call.request, REMOVED);
   return outcomeOf(call.request, response);
 }
 
@@ -188,7 +218,7 @@ async function register(context: Context, call: IdCall, plan: Register): Promise
     // A failed cleanup does not fail the registration; the next registration retries it.
     await removeFromCatalog(context, call, plan.deadNodes).catch(() => undefined);
     const removals = await removeFromCatalog(context, call, plan.copies).catch(() => []);
-    const kept = plan.copies.filter((_, i) => removals[i] !== REMOVED).length;
+    const kept = plan.copies.filter((_, i) => removals[i]?.status !== 200).length;
     if (kept > 0) call.warn(messages.copiesKept(kept));
   }
   return outcomeOf(call.request, last.response);
@@ -277,11 +307,12 @@ function removeFromCatalog(
   { dispatch, width }: Context,
   call: IdCall,
   nodes: readonly Pick<PoolNode, 'name'>[],
+  headers: readonly string[] = [],
 ) {
-  return inParallel(nodes, width, async ({ name }) => {
+  return inParallel(nodes, width, ({ name }) => {
     const body = { Node: name, [call.kind === 'service' ? 'ServiceID' : 'CheckID']: call.id };
-    const response = await dispatch(internalRequest(call, 'PUT', '/v1/catalog/deregister', body));
-    return response.status === 200 ? REMOVED : response;
+    const request = internalRequest(call, 'PUT', '/v1/catalog/deregister', body);
+    return dispatch({ ...request, headers: [...request.headers, ...headers] });
   });
 }
 

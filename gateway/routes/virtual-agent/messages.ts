@@ -76,8 +76,11 @@ export function alsoUnreachable(names: string): string {
   return `These agents also have this ID, but are unreachable and have not confirmed the change: ${names}`;
 }
 
-export function mayBeRestored({ kind }: IdCall, names: string): string {
-  return `Removed only from the catalog. These dead agents may restore the ${kind} if they return, so deregister it again then: ${names}`;
+/** The servers do not know which of an agent's services come from its files. */
+export function removedInAbsence({ kind }: IdCall, names: string, isFinal: boolean): string {
+  return isFinal
+    ? `These agents are absent. They drop the ${kind} when they return, unless their configuration files define it: ${names}`
+    : `These agents are absent. They or the servers are older than 0.11.0, so deregister the ${kind} again when they return: ${names}`;
 }
 
 export function copiesKept(count: number): string {

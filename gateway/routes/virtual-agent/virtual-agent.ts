@@ -12,10 +12,10 @@ import type { Upstream } from '../../upstream/attempt.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { registrationKeys } from '../../upstream/idempotency.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
-import { type SendToAgent, sendingTo, unreachableAgents } from './agents.ts';
+import { type OwnedKind, type SendToAgent, sendingTo, unreachableAgents } from './agents.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
 import type { Call, Context, IdCall } from './call.ts';
-import { drive } from './driver.ts';
+import { drive, removeFromDeadAgent } from './driver.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue } from './json-members.ts';
 import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
@@ -134,14 +134,22 @@ function strategiesOf(context: Context): Readonly<Record<Routing, Strategy>> {
     const outcome = fanOut.broadcast(request).then((response) => outcomeOf(request, response));
     return truthfully(request, outcome, true);
   };
+  const remove =
+    (kind: OwnedKind): Strategy =>
+    (call, id) => {
+      const removal = { ...call, action: 'remove', kind, id } as const;
+      const name = headerOf(call.request.headers, NODE_HEADER);
+      const named = name === undefined ? undefined : pool.byName(name);
+      return named
+        ? removeFromDeadAgent(context, removal, named)
+        : drive(context, { ...removal, request: floating(call.request) });
+    };
   return {
     'register-service': (call) => registerService(context, call),
     'register-check': (call) => registerCheck(context, call),
     'patch-service': (call, id) => drive(context, { ...call, action: 'patch', kind: 'service', id }),
-    'remove-service': (call, id) =>
-      drive(context, { ...call, action: 'remove', kind: 'service', id, request: floating(call.request) }),
-    'remove-check': (call, id) =>
-      drive(context, { ...call, action: 'remove', kind: 'check', id, request: floating(call.request) }),
+    'remove-service': remove('service'),
+    'remove-check': remove('check'),
     'service-owner': (call, id) => {
       const { isRead, idempotency } = call.request.kind;
       const isRepeatable = idempotency === 'floating-key' && poller.backend().kind === 'proconsul';

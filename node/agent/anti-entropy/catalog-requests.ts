@@ -2,9 +2,10 @@
 
 import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import type { Clock, Env } from '../../../shared/env.ts';
-import { permissionDenied } from '../../../shared/errors.ts';
+import { messageOf, permissionDenied } from '../../../shared/errors.ts';
 import type { FloatingFence, HealthCheck, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
+import { DEREGISTERED, type ItemKind, itemKey } from '../../../shared/model/final-removals.ts';
 import type { FloatingResult } from '../../../shared/model/floating.ts';
 import { withoutEndField } from '../../../shared/model/timed-maintenance.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
@@ -19,6 +20,7 @@ import { adoptLastStatuses, isPlaceholder } from '../local/damaged-checks.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
 import { sendChecks } from '../local/maintenance.ts';
 import { isSameNode } from '../local/same.ts';
+import type { Unsynced } from '../local/unsynced.ts';
 import { CheckReports } from './check-reports.ts';
 import { isRegistration, type Operation } from './core.ts';
 import { InventoryReader, type RemoteInventory } from './inventory-reader.ts';
@@ -43,6 +45,9 @@ export interface CatalogRequestOptions {
   readonly defaultToken: () => string;
   /** For items from config files that have no token. */
   readonly fileToken: () => string;
+  readonly onAcknowledged?: (item: Unsynced) => void;
+  /** Must remove the item before it returns. The servers have recorded its deregistration. */
+  readonly onDeregistered?: (kind: ItemKind, id: string) => void;
   /** Called when an edit is in the catalog, with whether the service's `formerToken` may write it too. Never rejects. */
   readonly onEditSynced: (
     edited: ServiceRecord,
@@ -50,6 +55,8 @@ export interface CatalogRequestOptions {
     isFormerAccepted: boolean,
   ) => Promise<void>;
 }
+
+type Item = readonly [kind: ItemKind, id: string];
 
 /** Bounds how long a registration waits for unresponsive servers. */
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -232,20 +239,39 @@ export class CatalogRequests {
       ...registerRequest(node, record?.service, sent, withNode, fence),
       ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
     });
-    let request = requestOf(checks);
+    const items: Item[] = checks.map(({ CheckID }) => ['check', CheckID]);
+    if (record !== undefined) items.push(['service', operation.service]);
+    const unsynced = items.flatMap((item) => state.unsynced.get(...item) ?? []);
+    const repeated = fence ? [] : items.filter((item) => this.#isRepeated(...item));
+    const Repeats = repeated.map((item) => itemKey(...item));
+    let request: RegisterRequest = { ...requestOf(checks), ...(Repeats.length > 0 && { Repeats }) };
     try {
       await backend.write(catalogRegister, request, call);
     } catch (error) {
+      const removed = repeated.find((item) => messageOf(error).endsWith(DEREGISTERED + itemKey(...item)));
+      if (removed !== undefined && this.#options.onDeregistered) {
+        // It may have been registered again in the meantime.
+        if (this.#isRepeated(...removed)) this.#options.onDeregistered(...removed);
+        return this.#write(operation, withNode, call);
+      }
       if (!isUpgradeRequired(error)) throw error;
       request = requestOf(checks.map(withoutEndField));
       await backend.write(catalogRegister, request, call);
     }
+    for (const item of unsynced) this.#options.onAcknowledged?.(item);
     if (record?.formerToken === undefined) return;
     await this.#options.onEditSynced(
       record,
       checkIds,
       await this.#restate(request, record.formerToken, call),
     );
+  }
+
+  /** An item from a configuration file is never deregistered, so it always counts as new. */
+  #isRepeated(kind: ItemKind, id: string): boolean {
+    const { state } = this.#options;
+    const record = kind === 'service' ? state.service(id) : state.check(id);
+    return record?.source === 'api' && state.unsynced.get(kind, id) === undefined;
   }
 
   async #deregister(serviceId: string, call: CallOptions): Promise<void> {

@@ -162,7 +162,11 @@ class SyncDriver implements AntiEntropy {
 
   #note(change: LocalChange): void {
     const core = this.#core;
-    const isNew = this.#state !== 'new';
+    // A comparison could find an unacknowledged item in sync, and it would never be acknowledged.
+    const isNew =
+      this.#state !== 'new' ||
+      this.#options.state.unsynced.get(change.kind === 'service-set' ? 'service' : 'check', change.id) !==
+        undefined;
     switch (change.kind) {
       case 'service-set':
         if (change.isKnown) core.serviceSynced(change.id);

@@ -11,6 +11,7 @@ import type { CheckDefinition, DefinitionSource } from '../../../shared/model/de
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { isSameService } from './same.ts';
+import { UnsyncedItems } from './unsynced.ts';
 
 export interface ServiceRecord {
   readonly service: Service;
@@ -22,6 +23,8 @@ export interface ServiceRecord {
   readonly isSidecar: boolean;
   /** Set for a floating service placed on this agent. Such services are not persisted locally. */
   readonly floating?: LocalPlacement | undefined;
+  /** Set only on the way to and from its file. See `UnsyncedItems`. */
+  readonly isUnsynced?: boolean;
 }
 
 /** A shorter list of placements is cheap to read in full. */
@@ -57,6 +60,8 @@ export interface CheckRecord {
   readonly awaitedGateway?: string | undefined;
   readonly suspendedStatus?: CheckResult['suspendedStatus'];
   readonly isInterrupted?: boolean | undefined;
+  /** Set only on the way to and from its file. See `UnsyncedItems`. */
+  readonly isUnsynced?: boolean;
 }
 
 /**
@@ -105,6 +110,7 @@ const MAX_REAPED = 10_000;
 export class LocalState {
   /** The IDs that `DeregisterCriticalServiceAfter` has removed, until they are registered again. */
   readonly reaped = new LruCache<string, true>(MAX_REAPED);
+  readonly unsynced = new UnsyncedItems();
   readonly #services = new Map<string, Service>();
   readonly #checks = new Map<string, HealthCheck>();
   readonly #serviceRecords = new Map<string, ServiceRecord>();

@@ -15,6 +15,7 @@ const ServiceFile = struct('', {
   Service: struct('', { ...Service.fields, Weights: struct('', { Passing: weight, Warning: weight }) }),
   Source: text('', { default: 'remote' }),
   LocallyRegisteredAsSidecar: bool(),
+  IsUnsynced: bool(),
 });
 const CheckFile = struct('', {
   Check: HealthCheck,
@@ -23,6 +24,7 @@ const CheckFile = struct('', {
   ChkType: orNull(CheckDefinition),
   Token: text(),
   Source: text('', { default: 'remote' }),
+  IsUnsynced: bool(),
 });
 const TtlStateFile = struct('', { CheckID: text(), Output: text(), Status: text(), Expires: int() });
 
@@ -39,33 +41,36 @@ export class DamagedFileError extends Error {
   override readonly name = 'DamagedFileError';
 }
 
-export function encodeService({ token, service, source, isSidecar }: ServiceRecord): string {
+export function encodeService({ token, service, source, isSidecar, isUnsynced }: ServiceRecord): string {
   return JSON.stringify({
     Token: token,
     Service: service,
     Source: SOURCES[source],
     ...(isSidecar && { LocallyRegisteredAsSidecar: true }),
+    ...(isUnsynced && { IsUnsynced: true }),
   });
 }
 
 /** @throws DamagedFileError */
 export function decodeService(file: string): ServiceRecord {
-  const { Token, Service: service, Source, LocallyRegisteredAsSidecar } = read(file, ServiceFile);
+  const { Token, Service: service, Source, LocallyRegisteredAsSidecar, IsUnsynced } = read(file, ServiceFile);
   if (service.ID === '') throw new DamagedFileError('Service.ID is empty');
   return {
     service: { ...service, Tags: service.Tags ?? [], CreateIndex: 0, ModifyIndex: 0 },
     token: Token,
     source: sourceOf(Source),
     isSidecar: LocallyRegisteredAsSidecar,
+    ...(IsUnsynced && { isUnsynced: true }),
   };
 }
 
-export function encodeCheck({ check, definition, token, source }: CheckRecord): string {
+export function encodeCheck({ check, definition, token, source, isUnsynced }: CheckRecord): string {
   return JSON.stringify({
     [definition?.PassingStatusCodes ? 'CheckWithStatusCodes' : 'Check']: check,
     ChkType: definition === undefined ? null : checkType(definition),
     Token: token,
     Source: SOURCES[source],
+    ...(isUnsynced && { IsUnsynced: true }),
   });
 }
 
@@ -77,7 +82,7 @@ function checkType({ ServiceID: _service, Token: _token, ...probe }: CheckDefini
 
 /** @throws DamagedFileError */
 export function decodeCheck(file: string): CheckRecord {
-  const { Check, CheckWithStatusCodes, ChkType, Token, Source } = read(file, CheckFile);
+  const { Check, CheckWithStatusCodes, ChkType, Token, Source, IsUnsynced } = read(file, CheckFile);
   const check = CheckWithStatusCodes ?? Check;
   const { CheckID, Name, Notes, ServiceID } = check;
   if (CheckID === '') throw new DamagedFileError('Check.CheckID is empty');
@@ -90,6 +95,7 @@ export function decodeCheck(file: string): CheckRecord {
     token: Token,
     source: sourceOf(Source),
     criticalSinceMs: undefined,
+    ...(IsUnsynced && { isUnsynced: true }),
   };
 }
 

@@ -27,6 +27,7 @@ import { createPersistence, NO_PERSISTENCE, type Persisted, type Persistence } f
 import { type PrepareContext, type PreparedService, requirePermitted } from './prepare.ts';
 import type { BuiltCheck } from './registration.ts';
 import type { Definitions, LocalAgentOptions } from './types.ts';
+import type { Unsynced } from './unsynced.ts';
 
 /** Persisted TTL states by check ID. Undefined after startup. */
 type TtlStates = ReadonlyMap<string, TtlState> | undefined;
@@ -167,7 +168,11 @@ export class Registry {
       return [];
     }
     const checkIds = this.state.removeService(serviceId, false, callerToken) ?? [];
-    for (const id of checkIds) this.runner.stop(id);
+    this.state.unsynced.delete('service', serviceId);
+    for (const id of checkIds) {
+      this.runner.stop(id);
+      this.state.unsynced.delete('check', id);
+    }
     return [
       this.persistence.removeService(serviceId),
       ...checkIds.map((id) => this.persistence.removeCheck(id)),
@@ -212,6 +217,7 @@ export class Registry {
 
   removeCheck(checkId: string, callerToken = ''): Promise<void>[] {
     this.runner.stop(checkId);
+    this.state.unsynced.delete('check', checkId);
     return this.state.removeCheck(checkId, false, callerToken) ? [this.persistence.removeCheck(checkId)] : [];
   }
 
@@ -238,6 +244,38 @@ export class Registry {
       .map((record) => this.persistence.saveCheck(record));
   }
 
+  /** Notes in their files which of these items the servers have not acknowledged. Never rejects. */
+  async saveUnsynced(serviceIds: readonly string[], checkIds: readonly string[]): Promise<void> {
+    const { unsynced } = this.state;
+    const items = [
+      ...serviceIds.flatMap((id) => unsynced.get('service', id) ?? []),
+      ...checkIds.flatMap((id) => unsynced.get('check', id) ?? []),
+    ];
+    await Promise.all(items.map((item) => this.#saveSyncState(item, true)));
+  }
+
+  /** Ignores an item that has been registered again since it was sent. */
+  acknowledge(item: Unsynced): void {
+    if (this.state.unsynced.get(item.kind, item.id) !== item) return;
+    this.state.unsynced.delete(item.kind, item.id);
+    if (item.isOnDisk) void this.#saveSyncState(item, false);
+  }
+
+  async #saveSyncState(item: Unsynced, isUnsynced: boolean): Promise<void> {
+    item.isOnDisk = isUnsynced;
+    const record = item.kind === 'service' ? this.state.service(item.id) : this.state.check(item.id);
+    if (record?.source !== 'api') return;
+    try {
+      if ('check' in record) await this.persistence.saveCheck({ ...record, isUnsynced });
+      else if (record.floating === undefined) await this.persistence.saveService({ ...record, isUnsynced });
+    } catch (error) {
+      this.#options.log.error('failed to persist definition', {
+        [item.kind]: item.id,
+        error: messageOf(error),
+      });
+    }
+  }
+
   /** All or nothing: every definition is prepared before the first is applied. Unchanged ones are left running. */
   replaceFileDefinitions(definitions: Definitions, ttlStates: TtlStates): void {
     const wanted = prepareFileDefinitions(definitions, this.state, this.prepareContext());
@@ -261,13 +299,14 @@ export class Registry {
   /** Config file definitions override persisted ones with the same ID, whose files are deleted. */
   restore(persisted: Persisted): void {
     const { log } = this.#options;
-    for (const record of persisted.services) {
+    for (const { isUnsynced, ...record } of persisted.services) {
       const { ID: id } = record.service;
       if (this.state.service(id) !== undefined) {
         log.debug('service exists, not restoring from file', { service: id });
         this.#forget(this.persistence.removeService(id));
         continue;
       }
+      if (isUnsynced) this.state.unsynced.add('service', id, true);
       this.state.setService(record);
       log.debug('restored service definition from file', { service: id });
     }
@@ -275,7 +314,7 @@ export class Registry {
     for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
   }
 
-  #restoreCheck(record: CheckRecord, persisted: Persisted): void {
+  #restoreCheck({ isUnsynced, ...record }: CheckRecord, persisted: Persisted): void {
     const { log, nodeName } = this.#options;
     const { CheckID: id, ServiceID: serviceId } = record.check;
     if (this.state.check(id) !== undefined) {
@@ -303,6 +342,7 @@ export class Registry {
       Status: left?.status ?? (isPlaceholder(record) ? record.check.Status : 'critical'),
       Output: isPlaceholder(record) || endOf(record) ? record.check.Output : (left?.output ?? ''),
     };
+    if (isUnsynced) this.state.unsynced.add('check', id, true);
     this.setCheck({ ...record, check });
     log.debug('restored health check from file', { check: id });
   }

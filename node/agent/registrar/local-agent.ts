@@ -73,6 +73,13 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     onSyncStalled: options.onSyncStalled,
     beforeCheck: (checkId) => maintenance.beforeSync(checkId),
     onMisplaced: () => void reconciler.refresh(),
+    onAcknowledged: (item) => registry.acknowledge(item),
+    onDeregistered(kind, id) {
+      log.info(`dropping a ${kind} that was deregistered while this agent was absent`, { [kind]: id });
+      const removal = kind === 'service' ? removeService(id) : removeCheck(id);
+      // The registrar logs a file that it cannot remove, and the servers refuse the item again after a restart.
+      removal.catch(() => {});
+    },
     onEditSynced: (...edit) => registry.finishEdit(...edit),
   });
   const reconciler = new PlacementReconciler({
@@ -82,10 +89,10 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     agentToken: options.agentToken ?? (() => ''),
     defaultToken: options.defaultToken ?? (() => ''),
   });
-  const { addMaintenance, reapService, removeCheck, ...registrar } = createRegistrar({
+  const { addMaintenance, reapService, removeCheck, removeService, ...registrar } = createRegistrar({
     ...options,
     registry,
-    sync,
+    sync: { pushed: (...ids) => sync.pushed(...ids).then(() => registry.saveUnsynced(...ids)) },
     reconciler,
     health,
   });

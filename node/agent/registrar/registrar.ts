@@ -67,6 +67,8 @@ export interface Registrar
   addMaintenance(caller: AgentCaller, check: HealthCheck, forMs?: number): Promise<void>;
   /** Removes a check on the agent's own behalf. */
   removeCheck(checkId: string): Promise<void>;
+  /** Removes one of the agent's own services on its own behalf. */
+  removeService(serviceId: string): Promise<void>;
   /** Removes a service that has been critical for too long. */
   reapService(serviceId: string): Promise<void>;
 }
@@ -98,6 +100,7 @@ export function createRegistrar({
     deregisterCheck,
     addMaintenance,
     removeCheck: (checkId) => deregisterCheck({ token: '' }, checkId),
+    removeService: (serviceId) => removeService(serviceId, ''),
     reapService,
   };
 
@@ -185,9 +188,11 @@ export function createRegistrar({
     const saves: Promise<void>[] = [];
     for (const part of options.isEdit === true ? withFormerTokens(registry.state, prepared) : prepared) {
       registry.applyService(part, options.source, undefined);
+      registry.state.unsynced.add('service', part.service.ID);
       serviceIds.push(part.service.ID);
       saves.push(...registry.saveService(part));
       for (const { check } of part.checks) {
+        registry.state.unsynced.add('check', check.CheckID);
         checkIds.push(check.CheckID);
         unwanted.delete(check.CheckID);
       }
@@ -380,6 +385,7 @@ export function createRegistrar({
     }
     const isNew = registry.state.check(id) === undefined;
     registry.applyCheck(built, options.source, undefined);
+    registry.state.unsynced.add('check', id);
     const pushed = sync.pushed([], [id]);
     await saved(registry.saveChecks([id]), () => {
       if (isNew && registry.state.check(id)?.definition === built.definition) registry.forgetCheck(id);
@@ -413,6 +419,7 @@ export function createRegistrar({
       criticalSinceMs: undefined,
     } as const;
     registry.setCheck(record);
+    registry.state.unsynced.add('check', id);
     const pushed = sync.pushed([], [id]);
     await saved(registry.saveChecks([id]), () => {
       if (before === undefined) registry.forgetCheck(id);

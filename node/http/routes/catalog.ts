@@ -1,6 +1,8 @@
 /** `/v1/catalog/*`. */
 
 import { CatalogDeregistration, CatalogRegistration } from '../../../shared/model/catalog.ts';
+import { FINAL_HEADER } from '../../../shared/model/final-removals.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
@@ -93,7 +95,12 @@ async function register(request: HttpRequest): Promise<Reply> {
 
 async function deregister(request: HttpRequest): Promise<Reply> {
   const { Token, ...deregistration } = await decodeCatalogBody(request, CatalogDeregistration);
-  return write(request, catalogDeregister, deregistration, Token);
+  const plainly = () => write(request, catalogDeregister, deregistration, Token);
+  if (request.header(FINAL_HEADER) !== '1') return plainly();
+  return write(request, catalogDeregister, { ...deregistration, IsFinal: true }, Token).then(
+    (reply) => ({ ...reply, headers: [...reply.headers, FINAL_HEADER, '1'] }),
+    (error: unknown) => (isUpgradeRequired(error) ? plainly() : Promise.reject(error)),
+  );
 }
 
 /** Takes the datacenter from the request body. */

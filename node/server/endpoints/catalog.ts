@@ -118,6 +118,7 @@ export const catalogHandlers = [
         CheckID: args.CheckID ?? '',
         ...(args.KeepFloating === true && { KeepFloating: true }),
         ...(args.IsRequested === true && { IsRequested: true }),
+        ...(args.IsFinal === true && { IsFinal: true }),
       },
       nowMs: env.clock.nowMs(),
     });
@@ -174,6 +175,7 @@ function registration(args: RegisterRequest, datacenter: string): RegisterReques
     ),
     SkipNodeUpdate: args.SkipNodeUpdate ?? false,
     ...(args.Locality !== undefined && { Locality: args.Locality }),
+    ...(args.Repeats !== undefined && { Repeats: args.Repeats }),
     ...(args.Floating !== undefined && { Floating: args.Floating }),
     ...(args.UnlessFloating === true && { UnlessFloating: true }),
   };

@@ -42,6 +42,7 @@ import {
   removeCheck,
   SERF_HEALTH,
 } from './checks.ts';
+import { admitRegistration, recordFinalRemoval } from './final-removals.ts';
 import {
   currentParts,
   floatingOn,
@@ -63,6 +64,7 @@ export function* register(change: Change, request: RegisterRequest): Steps<void>
   const { tables } = change;
   if (request.Floating !== undefined) requirePlaced(tables, request.Node, request.Floating);
   if (request.UnlessFloating === true) requireNothingPlaced(tables, request.Node);
+  admitRegistration(tables, request);
   yield* registerNode(change, request);
   const { Service: service } = request;
   if (service !== null && service !== undefined) {
@@ -131,6 +133,7 @@ export function* deregister(change: Change, request: Omit<DeregisterRequest, 'Da
   const { tables } = change;
   const nodeKey = nameKey(request.Node);
   const keeps = request.KeepFloating === true;
+  if (request.IsFinal === true) recordFinalRemoval(change, request);
   if (request.ServiceID) {
     if (keeps && placedHere(tables, nodeKey, request.ServiceID) !== undefined) return;
     yield* deleteService(change, nodeKey, request.ServiceID);

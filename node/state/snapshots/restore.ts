@@ -11,6 +11,7 @@
 import { inflateRawSync } from 'node:zlib';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Steps } from '../../lib/steps.ts';
+import { keepFinalRemovals } from '../catalog/final-removals.ts';
 import { Refusal } from '../change.ts';
 import { clusterIdentity, keepIdentity } from '../cluster/cluster-identity.ts';
 import { keepRoster } from '../cluster/gateway-roster.ts';
@@ -115,6 +116,7 @@ export class Restore {
     keepHistory(tables, restored);
     keepIdentity(tables, restored);
     keepRoster(tables, restored);
+    keepFinalRemovals(tables, restored);
     keepUndoSettings(tables, restored, nowMs);
     this.#follow('');
     return { restored, kept };

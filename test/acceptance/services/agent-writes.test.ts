@@ -236,6 +236,6 @@ test("removing a dead host's instance spares the live one", async () => {
   await cluster.clients[1].crash();
   await expect
     .poll(async () => (await put(strict, 'service/deregister/pair')).text)
-    .toMatch(/catalog\/deregister.*client2 \(dead\)/s);
+    .toMatch(/X-Proconsul-Node.*client2 \(dead\)/s);
   expect(await healthyOn('pair')).toContain('client1');
 });

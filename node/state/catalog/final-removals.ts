@@ -1,0 +1,67 @@
+/** Remembers the services and checks that were deregistered while their agent was absent, so that it cannot bring them back. */
+
+import { hash } from 'node:crypto';
+import type { DeregisterRequest, RegisterRequest } from '../../../shared/model/catalog.ts';
+import { DEREGISTERED, itemKey } from '../../../shared/model/final-removals.ts';
+import { type Change, Refusal } from '../change.ts';
+import { nameKey } from '../collections/byte-text.ts';
+import type { Tables } from '../tables.ts';
+
+/** In `indexes`. Entries are keyed by node ID, so they outlive the node's entry and do not affect a successor with its name. */
+const PREFIX = 'deregistered.';
+const MAX_REMOVALS = 10_000;
+
+export function recordFinalRemoval(
+  { index, tables }: Change,
+  { CheckID, Node, ServiceID }: Pick<DeregisterRequest, 'CheckID' | 'Node' | 'ServiceID'>,
+): void {
+  const nodeId = tables.nodes.get(nameKey(Node))?.node.ID;
+  if (!nodeId) return;
+  const item = ServiceID ? itemKey('service', ServiceID) : itemKey('check', CheckID);
+  tables.indexes.set(entryOf(nodeId, item), index);
+  const all = removalsIn(tables);
+  if (all.length > MAX_REMOVALS) tables.indexes.delete(all.reduce((a, b) => (b.index < a.index ? b : a)).key);
+}
+
+/**
+ * Forgets the removal of each item that is registered anew.
+ *
+ * @throws Refusal if the request only repeats the registration of a removed item
+ */
+export function admitRegistration(tables: Tables, request: RegisterRequest): void {
+  const nodeId = request.ID || tables.nodes.get(nameKey(request.Node))?.node.ID;
+  if (!nodeId || !hasRemovals(tables, nodeId)) return;
+  const removed = [
+    ...(request.Service ? [itemKey('service', request.Service.ID)] : []),
+    ...(request.Checks ?? []).map(({ CheckID }) => itemKey('check', CheckID)),
+  ].filter((item) => tables.indexes.get(entryOf(nodeId, item)) !== undefined);
+  const repeated = removed.find((item) => request.Repeats?.includes(item));
+  if (repeated !== undefined) throw new Refusal(DEREGISTERED + repeated);
+  for (const item of removed) tables.indexes.delete(entryOf(nodeId, item));
+}
+
+/** A snapshot's removals may precede a newer registration, which its agent would then delete. */
+export function keepFinalRemovals(tables: Tables, restored: Tables): void {
+  for (const { key } of removalsIn(restored)) restored.indexes.delete(key);
+  for (const { index, key } of removalsIn(tables)) restored.indexes.set(key, index);
+}
+
+function removalsIn({ indexes }: Tables): { key: string; index: number }[] {
+  const found: { key: string; index: number }[] = [];
+  indexes.scanPrefix(PREFIX, (index, key) => void found.push({ key, index }));
+  return found;
+}
+
+function hasRemovals({ indexes }: Tables, nodeId: string): boolean {
+  let isFound = false;
+  indexes.scanPrefix(PREFIX + nodeId.toLowerCase(), () => {
+    isFound = true;
+    return false;
+  });
+  return isFound;
+}
+
+/** The digest bounds an entry's size. */
+function entryOf(nodeId: string, item: string): string {
+  return [PREFIX, nodeId.toLowerCase(), hash('sha256', nameKey(item), 'base64url')].join('');
+}
