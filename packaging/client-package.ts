@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { NOTICES_FILE } from '../node/cli/license-notices.ts';
 import manifest from '../package.json' with { type: 'json' };
 import { normalizeModes } from './file-modes.ts';
 
@@ -38,7 +39,7 @@ export function packClient(root: string, destination: string): string {
   };
   const cwd = mkdtempSync(join(tmpdir(), 'proconsul-client-'));
   try {
-    for (const path of ['dist/client', 'LICENSE'])
+    for (const path of ['dist/client', `dist/${NOTICES_FILE}`, 'LICENSE'])
       cpSync(join(root, path), join(cwd, path), { recursive: true });
     writeFileSync(join(cwd, 'package.json'), JSON.stringify(clientManifest, undefined, 2));
     writeFileSync(join(cwd, 'README.md'), README);

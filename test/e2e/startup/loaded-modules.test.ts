@@ -45,17 +45,17 @@ it('starts a client agent without the server code and the libraries of optional 
   expect(sources.filter((path) => /^node\/(server\/server|state\/store)\.ts$/.test(path))).toEqual([]);
 });
 
-it('ships the license of every bundled library, and the client package bundles none', () => {
+it('ships the license of every bundled library, and the client bundles only two small ones', () => {
   const dist = join(dirname(AGENT_PROGRAM), '..');
   const librariesIn = (folders: string) =>
     globSync(join(dist, folders, '*js.map'))
       .flatMap(sourcesOf)
       .flatMap((path) => /.*node_modules\/((@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []);
-  const bundled = new Set([...librariesIn('{node,gateway}'), 'preact']);
+  const bundled = new Set([...librariesIn('{node,gateway,client}'), 'preact']);
   expect(bundled).toContain('undici');
   const notices = readFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), 'utf8');
   expect([...bundled].filter((name) => !notices.includes(`=\n${name} `))).toEqual([]);
-  expect(librariesIn('client')).toEqual([]);
+  expect(new Set(librariesIn('client'))).toEqual(new Set(['@exodus/bytes', 'eventsource-parser']));
 });
 
 it("Node accepts the bytecode in the tests' compile cache", () => {
