@@ -1,11 +1,11 @@
 /** Reads through the agent cache. */
 
-import { buffer } from 'node:stream/consumers';
 import type { CacheType } from '../cache/cache-metrics.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import { ChunkedBody, chunksOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import * as endpoints from '../rpc/endpoints.ts';
+import { MAX_REPLY_BYTES, replyTooLarge } from '../rpc/whole-replies.ts';
 import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
@@ -107,7 +107,15 @@ function withLeaderContact({ context }: HttpRequest, reply: JsonReply): JsonRepl
 /** Buffers a streamed body, since a cached response has many readers and needs a known size. */
 async function toCacheable(reply: JsonReply): Promise<JsonReply> {
   const { body } = reply;
-  return body instanceof ChunkedBody ? { ...reply, body: await buffer(chunksOf(body)) } : reply;
+  if (!(body instanceof ChunkedBody)) return reply;
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const chunk of chunksOf(body)) {
+    bytes += chunk.length;
+    if (bytes > MAX_REPLY_BYTES) throw replyTooLarge();
+    chunks.push(chunk);
+  }
+  return { ...reply, body: Buffer.concat(chunks) };
 }
 
 /** Reads `must-revalidate` and `max-age` from the already validated Cache-Control header. */

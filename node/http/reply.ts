@@ -8,7 +8,7 @@ import { NS_PER_MS } from '../../shared/formats/durations.ts';
 import { renderJson } from '../../shared/formats/json.ts';
 import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import type { ReadMeta } from '../rpc/backend.ts';
-import type { JsonBody } from '../rpc/chunked-body.ts';
+import { type JsonBody, lazyJson } from '../rpc/chunked-body.ts';
 
 export interface Reply {
   readonly status: number;
@@ -71,7 +71,7 @@ export function jsonReply(
   headers: readonly string[] = NO_HEADERS,
   status = 200,
 ): Reply {
-  return rawJsonReply(renderJson(value, pretty), headers, status);
+  return rawJsonReply(lazyJson(value, pretty) ?? renderJson(value, pretty), headers, status);
 }
 
 const BOOLEANS: readonly Reply[] = [false, true].flatMap((value) => [

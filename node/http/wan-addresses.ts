@@ -1,7 +1,8 @@
 /** `translate_wan_addrs`: substitutes WAN addresses in responses from other datacenters. */
 
-import { isEmptyJson, renderJson } from '../../shared/formats/json.ts';
+import { isEmptyJson } from '../../shared/formats/json.ts';
 import type { Backend, JsonReply, ReadOptions } from '../rpc/backend.ts';
+import { jsonBodyOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import type { HttpConfig } from './options.ts';
 
@@ -18,7 +19,7 @@ export async function readWanJson<Args, Result>(
   options: ReadOptions & { readonly pretty: boolean },
 ): Promise<JsonReply> {
   const { meta, value } = await backend.read(endpoint, args, options);
-  const body = Buffer.from(renderJson(withWanAddresses(value), options.pretty), 'utf8');
+  const body = jsonBodyOf(withWanAddresses(value), options.pretty);
   return { meta, body, isEmpty: isEmptyJson(value) };
 }
 

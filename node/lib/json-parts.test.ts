@@ -1,3 +1,4 @@
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { renderJson } from '../../shared/formats/json.ts';
 import { renderInParts } from './json-parts.ts';
@@ -32,6 +33,28 @@ describe.each([false, true])('chunked rendering, pretty: %s', (pretty) => {
   test('handles items that grow longer than the first ones', () => {
     const value = Array.from({ length: 500 }, (_, i) => '€'.repeat(i * i));
     expect(text(value, pretty)).toBe(renderJson(value, pretty));
+  });
+
+  test('matches renderJson for any nesting of large and small parts, and keeps chunks short', () => {
+    const leaf = fc.oneof(
+      fc.constantFrom(null, 5, [], {}, 'é<\n', 'x'.repeat(9000), 'y'.repeat(30_000)),
+      fc.nat(900).map(items),
+    );
+    const { node } = fc.letrec((tie) => ({
+      node: fc.oneof(
+        { maxDepth: 3 },
+        leaf,
+        fc.array(tie('node'), { maxLength: 4 }),
+        fc.dictionary(fc.constantFrom('a', 'é<', '7', 'b'), fc.option(tie('node'), { nil: undefined })),
+      ),
+    }));
+    const holds = (value) => {
+      const parts = [...renderInParts(value, pretty)];
+      expect(parts.map((part) => part.text).join('')).toBe(renderJson(value, pretty));
+      expect(parts.map(({ lengthLeft }) => lengthLeft === 0).indexOf(true)).toBe(parts.length - 1);
+      expect(Math.max(...parts.map((part) => part.text.length))).toBeLessThan(200_000);
+    };
+    fc.assert(fc.property(node, holds), { seed: 1, numRuns: 60 });
   });
 
   test.each([null, undefined, 'x', 5, [undefined, null], new Date(0)])(

@@ -1,4 +1,4 @@
-/** Estimates the memory that plain data takes. */
+/** Estimates the memory that plain data takes, and the size of its encoding. */
 
 export const HEADER_BYTES = 24;
 export const SLOT_BYTES = 8;
@@ -13,5 +13,27 @@ export function valueSize(value: unknown): number {
   else
     for (const name in value)
       bytes += Math.max(SLOT_BYTES, name.length) + valueSize((value as Record<string, unknown>)[name]);
+  return bytes;
+}
+
+/**
+ * Roughly the size in MessagePack, and half of that in JSON. A shared part counts each time.
+ *
+ * @param limit counting stops above it, so that the cost is bounded
+ */
+export function encodedSize(value: unknown, limit: number): number {
+  if (typeof value === 'string' || value instanceof Uint8Array) return SLOT_BYTES + value.length;
+  let bytes = SLOT_BYTES;
+  if (Array.isArray(value))
+    for (let at = 0; at < value.length && bytes <= limit; at++)
+      bytes += encodedSize(value[at], limit - bytes);
+  else if (typeof value === 'object')
+    for (const name in value) {
+      // The names of a schema's fields are short, and MessagePack writes them once. Users choose those of maps.
+      bytes +=
+        (name.length > 40 ? name.length : 0) +
+        encodedSize((value as Record<string, unknown>)[name], limit - bytes);
+      if (bytes > limit) break;
+    }
   return bytes;
 }

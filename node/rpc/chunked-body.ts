@@ -1,7 +1,9 @@
 /** JSON response bodies: a buffer if short, and otherwise chunks rendered on demand. */
 
 import { setImmediate } from 'node:timers/promises';
+import { renderJson } from '../../shared/formats/json.ts';
 import { renderInParts } from '../lib/json-parts.ts';
+import { encodedSize } from '../lib/value-size.ts';
 
 export type JsonBody = Uint8Array | ChunkedBody;
 
@@ -98,22 +100,30 @@ export async function bodyFrom(
   return hasSingleReader ? new ChunkedBody(first, next, 1, leave) : new ChunkedBody(first, next);
 }
 
-/** Renders a large value lazily, as it is read. */
-export function renderedBody(value: unknown, pretty: boolean): Promise<ChunkedBody> {
-  return bodyFrom(renderedChunks(value, pretty), false);
+/** Renders a value at once, or if it is large, as the body is read. */
+export function jsonBodyOf(value: unknown, pretty: boolean): JsonBody {
+  return lazyJson(value, pretty) ?? Buffer.from(renderJson(value, pretty));
 }
 
-async function* renderedChunks(value: unknown, pretty: boolean): AsyncGenerator<Uint8Array> {
-  let text = '';
-  for (const part of renderInParts(value, pretty)) {
-    text += part.text;
-    if (text.length < CHUNK_LENGTH && part.lengthLeft > 0) continue;
-    yield Buffer.from(text);
-    text = '';
-    // Yield explicitly, because the socket may accept many chunks without backpressure.
-    await setImmediate();
-  }
+/** @returns undefined if the value is small enough to render at once */
+export function lazyJson(value: unknown, pretty: boolean): ChunkedBody | undefined {
+  if (encodedSize(value, MAX_WHOLE_SIZE) <= MAX_WHOLE_SIZE) return undefined;
+  const parts = renderInParts(value, pretty);
+  const nextChunk = (): Uint8Array | undefined => {
+    let text = '';
+    while (text.length < CHUNK_LENGTH) {
+      const part = parts.next().value;
+      if (part === undefined) break;
+      text += part.text;
+    }
+    return text === '' ? undefined : Buffer.from(text);
+  };
+  // Each chunk takes a turn of its own, because the socket may accept many without backpressure.
+  return new ChunkedBody(nextChunk() ?? NO_BYTES, () => setImmediate().then(nextChunk));
 }
+
+/** Rendering this much takes a few milliseconds, and at worst a tenth of a second. */
+const MAX_WHOLE_SIZE = 1 << 20;
 
 /** The approximate chunk size. */
 export const CHUNK_LENGTH = 128 << 10;

@@ -162,7 +162,7 @@ export function sendReply(stream: Stream, reply: RpcReply): void {
   }
   // Forwarding servers relay the value, so it stays msgpack.
   else if (reply.kind === 'read') {
-    requireEncodable(reply.reply.value, 'msgpack');
+    requireEncodable(reply.reply.value);
     stream.send(200, metaHead(reply.reply.meta, false), packValue(reply.reply.value));
   } else stream.send(200, '', packValue(reply.result));
 }

@@ -1,7 +1,7 @@
 /** `/v1/query` and everything below it. */
 
 import { ConsulError, refused } from '../../../shared/errors.ts';
-import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
+import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
 import { entryAsStored } from '../../lib/as-stored.ts';
@@ -9,6 +9,7 @@ import { emptyJson } from '../../lib/go-json.ts';
 import type { ExecutedQuery } from '../../prepared-query/execution.ts';
 import { executeQuery } from '../../prepared-query/execution.ts';
 import type { JsonReply, ReadMeta } from '../../rpc/backend.ts';
+import { jsonBodyOf } from '../../rpc/chunked-body.ts';
 import {
   preparedQueryApply,
   preparedQueryExecute,
@@ -16,7 +17,6 @@ import {
   preparedQueryGet,
   preparedQueryList,
 } from '../../rpc/endpoints.ts';
-import { requireEncodable } from '../../rpc/whole-replies.ts';
 import { isCachedRequest, staleIfErrorMs, throughCache } from '../cached-read.ts';
 import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { type ServeStyle, serveRead, serveValue } from '../read.ts';
@@ -175,10 +175,9 @@ async function executed(
   };
   const asFound = { ...executionJson(found), ...embeddedMeta(meta, effective, options.token) };
   const value = translatesWan(config, found.datacenter) ? withWanAddresses(asFound) : asFound;
-  requireEncodable(value, 'json');
   return {
     meta,
-    body: Buffer.from(renderJson(value, request.isPretty), 'utf8'),
+    body: jsonBodyOf(value, request.isPretty),
     isEmpty: isEmptyJson(value),
   };
 }

@@ -4,11 +4,10 @@ import { ConsulError, permissionDenied } from '../../../shared/errors.ts';
 import { listOf } from '../../../shared/model/schema.ts';
 import { isTxnWrite, type TxnOp, TxnOperation, type TxnOutcome } from '../../../shared/model/txn.ts';
 import type { ReadMeta } from '../../rpc/backend.ts';
-import { renderedBody } from '../../rpc/chunked-body.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
 import { metaKeyHint } from '../meta-key-hint.ts';
 import { readOptions } from '../read-options.ts';
-import { embeddedMeta, jsonReply, metaHeaders, type Reply, rawJsonReply } from '../reply.ts';
+import { embeddedMeta, jsonReply, metaHeaders, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { decodeBytes, write } from './parts.ts';
 
@@ -34,15 +33,8 @@ export async function transact(request: HttpRequest): Promise<Reply> {
   return outcomeReply({ ...value, ...embedded }, request.isPretty, leaderHeaders(meta));
 }
 
-async function outcomeReply(
-  outcome: TxnOutcome,
-  pretty: boolean,
-  headers: readonly string[],
-): Promise<Reply> {
-  const status = outcome.Errors === null ? 200 : 409;
-  return (outcome.Results?.length ?? 0) > MAX_OPERATIONS
-    ? rawJsonReply(await renderedBody(outcome, pretty), headers, status)
-    : jsonReply(outcome, pretty, headers, status);
+function outcomeReply(outcome: TxnOutcome, pretty: boolean, headers: readonly string[]): Reply {
+  return jsonReply(outcome, pretty, headers, outcome.Errors === null ? 200 : 409);
 }
 
 /** Only the KnownLeader and LastContact headers. */

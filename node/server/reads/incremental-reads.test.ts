@@ -163,9 +163,10 @@ describe('an incremental query result', () => {
     const slices = new TimeSlicer({ monotonicMs: () => nowMs++ });
     let rendered = 0;
     const value = Array.from({ length: 100 }, (_, i) => ({
+      text: 'x'.repeat(10_000 + i),
       toJSON() {
         rendered++;
-        return 'x'.repeat(10_000 + i);
+        return this.text;
       },
     }));
     const answer = new CachedResult({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
