@@ -87,7 +87,10 @@ export function apiValue(tables: Tables, value: PreviousValue): UndoValue {
         LockIndex: value.lockIndex,
         Key: value.key,
         Flags: value.flags,
-        Value: packedToBase64(value.value) || null,
+        // A list can cover the whole state, so each value is encoded only while it is rendered.
+        get Value() {
+          return packedToBase64(value.value) || null;
+        },
         ...(value.session && { Session: value.session }),
         CreateIndex: value.createIndex,
         ModifyIndex: value.modifyIndex,
