@@ -10,8 +10,10 @@ const REQUEST_BYTES = 3072;
 const WAIT_BYTES = 4352;
 /** The same at a gateway without middleware, whose Hono context and promises end before the wait. */
 export const DETACHED_WAIT_BYTES = 2304;
-/** A header or query parameter once it is parsed. */
+/** A header once it is parsed. */
 const FIELD_BYTES = 32;
+/** A query parameter is parsed, and then copied into the arguments of a read. */
+const FIELDS_PER_SEPARATOR = Object.entries({ '\n': 1, '&': 6 });
 /** Above a head with a JWT or with many cookies. */
 const LARGE_REQUEST_BYTES = 32 * 1024;
 /** Fields in a shorter text are not worth counting. */
@@ -171,7 +173,8 @@ export function requestBytes(text: string, headers: readonly string[] = []): num
   let [length, fields] = [text.length, headers.length];
   for (const each of headers) length += each.length;
   if (text.length > SHORT_TEXT_LENGTH)
-    for (const separator of ['\n', '&'])
-      for (let at = text.indexOf(separator); at !== -1; at = text.indexOf(separator, at + 1)) fields++;
+    for (const [separator, weight] of FIELDS_PER_SEPARATOR)
+      for (let at = text.indexOf(separator); at !== -1; at = text.indexOf(separator, at + 1))
+        fields += weight;
   return REQUEST_BYTES + 2 * length + FIELD_BYTES * fields;
 }

@@ -47,3 +47,12 @@ function readIfPresent(path: string): string {
     return '';
   }
 }
+
+/** V8's own figure includes the young generation, which matters beside a small configured heap. */
+export function heapLimit(): number {
+  const flags = `${process.env.NODE_OPTIONS ?? ''} ${process.execArgv.join(' ')}`;
+  const configuredMb = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
+  return configuredMb > 0
+    ? configuredMb * 2 ** 20
+    : process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
+}

@@ -8,6 +8,7 @@ import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
+import { heapLimit } from '../../../shared/node/memory-limit.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';
 import type { Requester } from '../../rpc/backend.ts';
@@ -35,7 +36,7 @@ export interface ReadCacheLimits extends IdleLimits {
 
 const DEFAULT_LIMITS: ReadCacheLimits = {
   maxEntries: 16_384,
-  maxBytes: 128 * 1024 * 1024,
+  maxBytes: Math.min(128 * 1024 * 1024, Math.floor(heapLimit() / 4)),
   maxWaiters: 262_144,
 };
 
@@ -431,6 +432,7 @@ function dropBodies(entry: Entry): void {
   entry.bytes = weightOf(entry.key, found);
 }
 
+/** A long key stands for arguments of many small parts, which the entry keeps too. */
 function weightOf(key: string, found: QueryResult<unknown>): number {
-  return 2 * key.length + (found.weightBytes ?? DEFAULT_WEIGHT_BYTES);
+  return (key.length > 1024 ? 12 : 2) * key.length + (found.weightBytes ?? DEFAULT_WEIGHT_BYTES);
 }

@@ -1,11 +1,10 @@
 /** Enforces `limits.state_max_bytes` on the leader, before a command is logged. */
 
-import { getHeapStatistics } from 'node:v8';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
-import { memoryLimit } from '../../../shared/node/memory-limit.ts';
+import { heapLimit, memoryLimit } from '../../../shared/node/memory-limit.ts';
 import { defineMetric } from '../../lib/metric-definitions.ts';
 import type { Metrics } from '../../lib/metrics.ts';
 import { runToCompletion } from '../../lib/steps.ts';
@@ -157,11 +156,4 @@ function withoutStatus(check: HealthCheck): HealthCheck {
 /** Leaves room for the second copy of the state that a restore holds, and for caches and the log. */
 export function defaultQuota(heapBytes: number, memoryBytes: number): number {
   return Math.floor(Math.min(heapBytes / 3, memoryBytes / 4));
-}
-
-/** V8's own figure includes the young generation, which matters beside a small configured heap. */
-function heapLimit(): number {
-  const flags = `${process.env.NODE_OPTIONS ?? ''} ${process.execArgv.join(' ')}`;
-  const configuredMb = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
-  return configuredMb > 0 ? configuredMb * 2 ** 20 : getHeapStatistics().heap_size_limit;
 }

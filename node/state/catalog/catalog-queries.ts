@@ -208,8 +208,12 @@ function isIdPrefix(text: string): boolean {
   return text.length >= 2 && text.length <= 36 && /^[0-9a-fA-F-]+$/.test(text);
 }
 
+let lastWanted: { readonly meta: NodeMeta; readonly keys: readonly string[] } = { meta: {}, keys: [] };
+
+/** A scan asks this of every node, and listing the wanted keys costs more than finding one that differs. */
 export function hasMeta(node: Pick<Node, 'Meta'>, wanted: NodeMeta): boolean {
-  for (const key in wanted) {
+  if (lastWanted.meta !== wanted) lastWanted = { meta: wanted, keys: Object.keys(wanted) };
+  for (const key of lastWanted.keys) {
     if (node.Meta === null || !Object.hasOwn(node.Meta, key) || node.Meta[key] !== wanted[key]) return false;
   }
   return true;
