@@ -30,7 +30,6 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
 
   if (mayBeMounted) app.use(canonicalPath());
   if (mayBeMounted && services.isLongRunning) app.use(keepProcessAlive(services.clock));
-  if (settings.localOnly) app.use(originGuard(services));
   if (settings.corsOrigins.length > 0) app.use(cors(settings.corsOrigins));
 
   // Probes and static files come first: they are neither limited nor logged.
@@ -39,7 +38,8 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   // HAProxy probes with OPTIONS by default.
   app.options('/health', exceptPreflights(health));
   app.options('/ready', exceptPreflights(ready(services)));
-  app.get('/metrics', metrics(services));
+  const guarded = originGuard(services);
+  app.get('/metrics', guarded(metrics(services)));
   app.get('/openapi.json', (c) => c.body(openApiText(), 200, { 'Content-Type': 'application/json' }));
   const dnsPort = settings.dnsListen === 'none' ? undefined : settings.dnsListen.port;
   if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui, dnsPort));
@@ -50,6 +50,7 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   const limited = inOrder(
     admission(services, { mayDetach: !hasMiddleware(app) }),
     rateLimit(services.checkLimits),
+    guarded,
     bodyLimit(services),
   );
   for (const [method, path, route] of apiRoutes(services)) app.on(method, path, limited(route));
@@ -61,7 +62,7 @@ export function hasMiddleware(app: Hono): boolean {
   return app.routes.some(({ handler, path }) => path === '/*' && handler.length > 1);
 }
 
-/** The first match responds. Each route gets admission control, the rate limits and the body limit. */
+/** The first match responds. Each route gets admission control, the rate limits, the browser guard and the body limit. */
 function apiRoutes(services: Services): [method: string, path: string, route: Route][] {
   const ownApi = agentCors(services);
   const withToken = requireToken(services.tokens);

@@ -187,14 +187,15 @@ test.each([
 
 describe('cross-origin requests', () => {
   const ALLOWED = 'https://app.example';
+  const LOOPBACK = { incoming: { socket: { localAddress: '127.0.0.1' } } };
   const from = (origin: string, host = 'localhost') => ({ Origin: origin, Host: host });
 
   test.each(['/v1/catalog/nodes', '/resolve?name=a.node.consul'])(
     '%s admits only local and allowed origins',
     async (path) => {
-      const { app } = open({ GATEWAY_LOCAL_ONLY: true, GATEWAY_CORS_ORIGINS: ALLOWED });
+      const { app } = open({ GATEWAY_CORS_ORIGINS: ALLOWED });
       const outcome = async (headers: HeadersInit) => {
-        const response = await app.request(path, { headers });
+        const response = await app.request(path, { headers }, LOOPBACK);
         return [response.status, response.headers.get('access-control-allow-origin')];
       };
       expect(await outcome({ Host: 'registry.example' })).toEqual([200, null]);
@@ -206,9 +207,9 @@ describe('cross-origin requests', () => {
   );
 
   test('without a Host header, the host of the URL counts', async () => {
-    const { app } = open({ GATEWAY_LOCAL_ONLY: true });
+    const { app } = open();
     const status = async (origin: string) =>
-      (await app.request(`${origin}/v1/catalog/nodes`, { headers: { Origin: origin } })).status;
+      (await app.request(`${origin}/v1/catalog/nodes`, { headers: { Origin: origin } }, LOOPBACK)).status;
     expect([await status('http://localhost'), await status('http://rebound.example')]).toEqual([200, 403]);
   });
 
@@ -228,8 +229,8 @@ describe('cross-origin requests', () => {
     ]);
   });
 
-  test('without a policy, DNS over HTTPS is open to every origin', async () => {
+  test('without a policy, DNS over HTTPS is closed to other origins', async () => {
     const response = await open().app.request('/resolve?name=a.node.consul', { headers: from(ALLOWED) });
-    expect(response.headers.get('access-control-allow-origin')).toBe('*');
+    expect([response.status, response.headers.get('access-control-allow-origin')]).toEqual([403, null]);
   });
 });

@@ -40,6 +40,8 @@ import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
 export interface Runtime extends UpstreamOptions {
   /** Set by the standalone gateway. An embedded one queues nothing, and leaves the ordering to the agents. */
   readonly ownsEventLoop?: true;
+  /** The machine's name, under which a browser may reach the gateway on loopback. */
+  readonly hostName?: string | undefined;
   readonly sharedState: SharedState;
   readonly durableState?: SharedState | undefined;
   readonly siblingState?: SharedState | undefined;

@@ -338,11 +338,6 @@ const SETTINGS = {
       listOf((part) => part === '*' || URL.parse(part)?.origin === part),
     ],
   }),
-  localOnly: setting('GATEWAY_LOCAL_ONLY', {
-    help: 'Refuse browser requests from origins that CORS does not allow and, unless the standalone gateway listens beyond loopback, for host names other than localhost.',
-    type: flag,
-    default: 'false',
-  }),
   ui: setting('GATEWAY_UI', {
     help: 'Serve the web UI. If false, / and /ui/ are proxied to the agents.',
     type: flag,
@@ -388,6 +383,7 @@ const IGNORED_SWITCHES = [
   ...Object.entries({
     GATEWAY_COALESCE: 'identical concurrent reads are always coalesced',
     GATEWAY_LIMIT_HANDSHAKES: 'concurrent TLS handshakes with an agent are always limited',
+    GATEWAY_LOCAL_ONLY: 'browser requests are always refused unless GATEWAY_CORS_ORIGINS admits their origin',
     GATEWAY_SHARE_CAPACITY: 'capacity is always shared among callers',
   }).map(([variable, help]) => setting(variable, { help, type: flag })),
   setting('GATEWAY_AMBIGUOUS_WRITES', {

@@ -29,7 +29,6 @@ const installation = { servers: 3, dataDir: cluster.folder, isLocal: true };
 const gatewayEnv = {
   ...recommendedVariables(installation),
   GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`,
-  GATEWAY_LOCAL_ONLY: 'true',
   GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
 };
 try {

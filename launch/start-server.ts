@@ -59,11 +59,7 @@ export interface TestServer extends Resource {
 
 const PORT_ATTEMPTS = 5;
 /** The settings of `-dev` that matter to tests. That mode cannot be combined with a data directory. */
-const PERSISTENT_FLAGS = [
-  ...['-server', '-bootstrap', '-ui'],
-  '-hcl=performance { raft_multiplier = 1 }',
-  '-hcl=http_config { block_cross_origin = true }',
-];
+const PERSISTENT_FLAGS = [...['-server', '-bootstrap', '-ui'], '-hcl=performance { raft_multiplier = 1 }'];
 
 /**
  * Starts an agent on free loopback ports, and resolves once it is the leader and has the seed data. It stops when
@@ -208,7 +204,7 @@ class Installation {
   }
 
   async #startGateway(signal: AbortSignal): Promise<string> {
-    const env = { GATEWAY_TOKEN: this.#token, GATEWAY_PROCESSES: '1', GATEWAY_LOCAL_ONLY: 'true' };
+    const env = { GATEWAY_TOKEN: this.#token, GATEWAY_PROCESSES: '1' };
     const listen = `127.0.0.1:${this.#gatewayPort}`;
     const gateway = new TetheredProcess('gateway', [`-nodes=${this.agentAddress}`, `-listen=${listen}`], env);
     this.#processes.push(gateway);

@@ -27,7 +27,6 @@ const gateway = startProcess({
     ...recommendedVariables(installation),
     GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`,
     GATEWAY_NODES: agentUrl,
-    GATEWAY_LOCAL_ONLY: 'true',
   },
 });
 for (const child of [agent, gateway]) void child.exited.then(() => onExit(child));
@@ -42,7 +41,6 @@ function agentArgs(): string[] {
     '-log-level=INFO',
     '-ui',
     ...recommendedFlags('server', installation),
-    '-hcl=http_config { block_cross_origin = true }',
   ];
   return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];
 }

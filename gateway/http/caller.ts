@@ -2,6 +2,7 @@
 
 import { formatIp, parseIp } from '../../shared/formats/ip.ts';
 import { forwardedAddress } from '../../shared/http/forwarded-for.ts';
+import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import { type HeaderList, headerOf } from './message.ts';
 import { queryValue, splitTarget } from './target.ts';
 
@@ -16,6 +17,18 @@ export function tokenOf(target: string, headers: HeaderList): string {
   if (given) return given;
   const [scheme, token] = (headerOf(headers, 'authorization') ?? '').trim().split(/\s+/, 2);
   return scheme?.toLowerCase() === 'bearer' ? (token ?? '') : '';
+}
+
+/** Whether the request has a token other than the anonymous one, which everybody knows. */
+export function hasToken({
+  target,
+  headers,
+}: {
+  readonly target: string;
+  readonly headers: HeaderList;
+}): boolean {
+  const token = tokenOf(target, headers);
+  return token !== '' && token !== ANONYMOUS_SECRET;
 }
 
 /** A set of CIDR blocks. */

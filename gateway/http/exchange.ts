@@ -16,6 +16,8 @@ export interface Exchange {
   readonly headers: HeaderList;
   /** The peer's IP address; '' if unknown. */
   readonly clientAddress: string;
+  /** The IP address at which the connection arrived, if the runtime tells. */
+  readonly localAddress?: string | undefined;
   /** Such as `HTTP/1.1`; '' if unknown. */
   readonly protocol: string;
   /** Set if the gateway is embedded in a Node.js server. */

@@ -27,6 +27,9 @@ const REQUEST_ONLY = [
   'expect',
   'x-forwarded-for',
   'x-proconsul-node',
+  // The gateway has judged these. An agent would compare them with its own address.
+  'origin',
+  'sec-fetch-site',
   // Only the gateway may set these.
   'x-proconsul-floating',
   'x-proconsul-claim',

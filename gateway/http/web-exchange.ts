@@ -16,7 +16,11 @@ interface ServerBindings {
   readonly incoming?: {
     readonly url?: string;
     readonly httpVersionMajor?: number;
-    readonly socket?: { readonly remoteAddress?: string; readonly server?: NodeServer };
+    readonly socket?: {
+      readonly remoteAddress?: string;
+      readonly localAddress?: string;
+      readonly server?: NodeServer;
+    };
   };
   /** Deno. */
   readonly remoteAddr?: { readonly hostname?: string };
@@ -32,13 +36,16 @@ export function openWebExchange(c: Context): Exchange {
   if (request.signal.aborted) gone.cancel();
   else request.signal.addEventListener('abort', () => gone.cancel(), { once: true });
   const { prefix, target } = splitPrefix(request.url, mountOf(c).path, bindings.incoming?.url);
+  const clientAddress = peerAddress(request, bindings)?.replace(/^::ffff:/, '') ?? '';
   const exchange: Exchange = {
     prefix,
     target,
     kind: kindOf(request.method, target),
     method: request.method,
     headers: headersOf(request),
-    clientAddress: peerAddress(request, bindings)?.replace(/^::ffff:/, '') ?? '',
+    clientAddress,
+    // Other runtimes do not tell, but a peer on loopback has connected to loopback.
+    localAddress: bindings.incoming?.socket?.localAddress ?? clientAddress,
     protocol: '',
     embedding: server && { server, isHttp1: bindings.incoming?.httpVersionMajor === 1 },
     gone,

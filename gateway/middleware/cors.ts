@@ -1,21 +1,21 @@
-/** Cross-origin policy: the gateway's own allowed origins, the agents' CORS headers, and the guard for local use. */
+/** Cross-origin policy: the gateway's own allowed origins, the agents' CORS headers, and the guard against all others. */
 
 import type { Context, Handler, MiddlewareHandler } from 'hono';
 import { cors as honoCors } from 'hono/cors';
-import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/http/cross-origin.ts';
+import { foreignOriginText, isForeignBrowserRequest, isFromBrowser } from '../../shared/http/cross-origin.ts';
 import type { Logger } from '../../shared/log.ts';
+import type { TokenValidator } from '../cache/token-validator.ts';
+import { hasToken } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { EMPTY, headerOf, textResponse, toHeaders } from '../http/message.ts';
-import { callRoute, type Wrapper } from '../http/route.ts';
+import { callRoute, type Route, type Wrapper } from '../http/route.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { errorHandler } from './error-handler.ts';
 
 const ALLOW_ORIGIN = 'access-control-allow-origin';
 const PREFLIGHT_MAX_AGE_SECONDS = 600;
-const FOREIGN_ORIGIN = textResponse(
-  403,
-  'Browser requests from other origins are refused. Add the origin to GATEWAY_CORS_ORIGINS (-cors-origins) to allow it.',
-);
+const FOREIGN_ORIGIN = textResponse(403, foreignOriginText('add it to GATEWAY_CORS_ORIGINS (-cors-origins)'));
 
 /** Allows `origins`. Hono's middleware handles only preflights, because it copies every other response into a stream. */
 export function cors(origins: readonly string[]): MiddlewareHandler {
@@ -48,17 +48,33 @@ export function agentCors({ poller, logger }: Upstream & { readonly logger: Logg
   };
 }
 
-/** Refuses requests from foreign web pages, including DNS rebinding, unless CORS allows their origin. */
-export function originGuard({ settings, poller }: Upstream): MiddlewareHandler {
-  const isLoopback = isLoopbackHost(settings.listen.host);
-  return async (c, next) => {
-    const exchange = exchangeOf(c);
+interface GuardDependencies extends Upstream {
+  readonly tokens: TokenValidator;
+  readonly hostName?: string | undefined;
+}
+
+/** Refuses requests from foreign web pages, including DNS rebinding, unless CORS allows their origin or they have a valid token. */
+export function originGuard({ hostName, poller, settings, tokens }: GuardDependencies): Wrapper {
+  const isForeign = (exchange: Exchange): boolean => {
     const header = (name: string) => headerOf(exchange.headers, name);
-    const allowedOrigin =
-      allowed(settings.corsOrigins, header('origin')) ?? headerOf(poller.commonHeaders(), ALLOW_ORIGIN);
-    const isForeign = isForeignBrowserRequest(exchange.method, header, { allowedOrigin, isLoopback });
-    return isForeign ? respond(exchange, FOREIGN_ORIGIN) : next();
+    if (!isFromBrowser(header)) return false;
+    const ofAgents = headerOf(poller.commonHeaders(), ALLOW_ORIGIN);
+    const allowedOrigins = settings.corsOrigins.concat(ofAgents ?? []);
+    const { localAddress, method } = exchange;
+    return isForeignBrowserRequest(method, header, { allowedOrigins, localAddress, hostName });
   };
+  const refuseUnlessAdmitted = async (c: Context, next: Route): Promise<Response> => {
+    const exchange = exchangeOf(c);
+    // The first listing brings the origin that the agents allow.
+    await poller.refreshIfStale();
+    if (!isForeign(exchange)) return next(c);
+    if (!hasToken(exchange)) return respond(exchange, FOREIGN_ORIGIN);
+    const refusal = await tokens.refusal(exchange, true);
+    if (refusal !== undefined) return respond(exchange, refusal);
+    // Without ACLs any token is accepted, so a page could invent one.
+    return tokens.aclsEnabled() === true ? next(c) : respond(exchange, FOREIGN_ORIGIN);
+  };
+  return (next) => (c) => (isForeign(exchangeOf(c)) ? refuseUnlessAdmitted(c, next) : next(c));
 }
 
 /** Leaves CORS preflights to the following routes. */

@@ -46,7 +46,6 @@ test.each([
   [{}, false],
   [{ accessLog: 'json' }, true],
   [{ corsOrigins: ['https://a.example'] }, true],
-  [{ localOnly: true }, true],
   [{ telemetryEndpoint: 'http://127.0.0.1:4318' }, true],
 ])('the memory limit learns from the complete app whether %j adds middleware', async (changes, expected) => {
   const pool = await FakePool.start(['s1']);

@@ -12,6 +12,7 @@ import type { TokenValidator } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { textResponse } from '../http/message.ts';
+import type { Route } from '../http/route.ts';
 import { hashed } from '../http/secrets.ts';
 import { renderMetrics } from '../telemetry/metrics.ts';
 import type { Upstream } from '../upstream/attempt.ts';
@@ -80,7 +81,7 @@ function certificateError(services: Dependencies): string | undefined {
 }
 
 /** Requires the gateway's own token, `operator:read`, or `agent:read` on the name `gateway`. */
-export function metrics(services: Dependencies): Handler {
+export function metrics(services: Dependencies): Route {
   const { token } = services.settings;
   return async (c) => {
     const exchange = exchangeOf(c);

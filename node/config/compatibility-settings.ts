@@ -105,6 +105,9 @@ export const COMPATIBILITY_SETTINGS = {
   ...unused('capacity is always shared among callers', {
     shareCapacity: bool('', { file: 'limits.share_capacity', default: true }),
   }),
+  ...unused('browser requests from other origins are always refused. Admit one with response_headers', {
+    blockCrossOrigin: bool('', { file: 'http_config.block_cross_origin', default: true }),
+  }),
   ...unused('there is no peering', {
     peeringEnabled: bool('', { file: 'peering.enabled', default: true }),
     testAllowPeerRegistrations: bool('', { file: 'peering.test_allow_peer_registrations' }),

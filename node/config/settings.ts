@@ -428,10 +428,6 @@ export const SETTINGS = struct('', {
       self: 'AllowWriteHTTPFrom',
       flag: 'allow-write-http-from',
     }),
-    blockCrossOrigin: bool(
-      'Refuses browser requests from other origins, unless `response_headers` allows them with `Access-Control-Allow-Origin`.',
-      { dev: true },
-    ),
     useCache: bool('Enables the agent cache for `?cached` requests.', {
       self: 'HTTPUseCache',
       default: true,

@@ -1,13 +1,15 @@
 /** Configured HTTP access restrictions and response headers. */
 
-import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/http/cross-origin.ts';
+import { hostname } from 'node:os';
+import { isForeignBrowserRequest, isFromBrowser } from '../../shared/http/cross-origin.ts';
 import { inNetworks } from '../config/addresses.ts';
-import { findHeader, type Incoming } from './message.ts';
 import type { HttpConfig } from './options.ts';
+import { hasToken } from './reply.ts';
+import type { HttpRequest } from './request.ts';
 
 export interface AccessRules {
   isBlocked(path: string): boolean;
-  isBlockedOrigin(incoming: Incoming): boolean;
+  isBlockedOrigin(request: HttpRequest): boolean;
   mayWrite(remoteAddress: string): boolean;
   /** Alternating header names and values for every API endpoint. */
   readonly headers: readonly string[];
@@ -34,7 +36,7 @@ export function accessRules(config: HttpConfig): AccessRules {
   const uncached = isCachingConfigured ? configured : ['Cache-Control', 'no-store', ...configured];
   return {
     isBlocked: (path) => blockEndpoints.some((prefix) => path.startsWith(prefix)),
-    isBlockedOrigin: config.blockCrossOrigin ? foreignOriginTest(config) : () => false,
+    isBlockedOrigin: foreignOriginTest(config),
     mayWrite: isWriter,
     configured,
     unrouted: uncached,
@@ -49,16 +51,20 @@ export function accessRules(config: HttpConfig): AccessRules {
   };
 }
 
-function foreignOriginTest(config: HttpConfig): (incoming: Incoming) => boolean {
-  const cors = Object.entries(config.responseHeaders).find(
-    ([name]) => name.toLowerCase() === 'access-control-allow-origin',
+function foreignOriginTest({ acl, responseHeaders }: HttpConfig): (request: HttpRequest) => boolean {
+  const allowedOrigins = Object.entries(responseHeaders).flatMap(([name, value]) =>
+    name.toLowerCase() === 'access-control-allow-origin' ? value : [],
   );
-  const isLoopback = config.httpAddresses.every(
-    (address) => isLoopbackHost(address) || address.startsWith('unix://'),
-  );
-  const policy = { allowedOrigin: cors?.[1], isLoopback };
-  return (incoming) =>
-    isForeignBrowserRequest(incoming.method ?? 'GET', (name) => findHeader(incoming, name), policy);
+  const hostName = hostname();
+  return (request) => {
+    // No page can open a gateway's multiplexed connection.
+    if (request.isFromGateway) return false;
+    const header = (name: string) => request.header(name);
+    // Without ACLs any token is accepted, so a page could invent one.
+    if (!isFromBrowser(header) || (acl.enabled && hasToken(request.sentToken()))) return false;
+    const { localAddress, method } = request;
+    return isForeignBrowserRequest(method, header, { allowedOrigins, localAddress, hostName });
+  };
 }
 
 function canonicalHeader(name: string): string {

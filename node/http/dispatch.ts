@@ -4,6 +4,7 @@ import { type Admission, declaredBytes } from '../../shared/callers/admission.ts
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
+import { foreignOriginText } from '../../shared/http/cross-origin.ts';
 import { withoutPorts } from '../../shared/http/forwarded-for.ts';
 import { HeldRequests } from '../../shared/http/held-requests.ts';
 import { endsInId } from '../../shared/http/id-paths.ts';
@@ -35,7 +36,7 @@ const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
 const CLIENT_GONE: Reply = { status: 499, headers: NO_HEADERS, body: '' };
 const FOREIGN_ORIGIN: Reply = textReply(
   403,
-  'Cross-origin browser request refused. To allow it, set Access-Control-Allow-Origin in http_config.response_headers.',
+  foreignOriginText('set Access-Control-Allow-Origin in http_config.response_headers'),
 );
 const UNPRINTABLE: Reply = { status: 400, headers: NO_HEADERS, body: '' };
 /** The response of Go's HTTP server to a malformed request. */
@@ -94,7 +95,6 @@ export function createDispatcher(
   }
 
   function replyBeforeRouting(incoming: Incoming, target: RequestTarget): Reply | undefined {
-    if (rules.isBlockedOrigin(incoming)) return FOREIGN_ORIGIN;
     if (target.mayBeUnclean && endsInId(target.path)) return undefined;
     if (!target.isPrintable && !config.disableHttpUnprintableCharFilter) return UNPRINTABLE;
     if (!target.path.startsWith('/')) return NOT_FOUND;
@@ -249,6 +249,7 @@ function handle(
   const refusal = misdirected(request);
   if (refusal !== undefined) return refusal;
   if (request.rawQuery !== '') request.query;
+  if (rules.isBlockedOrigin(request)) return FOREIGN_ORIGIN;
   if (rules.isBlocked(request.path))
     throw new ConsulError('permission-denied', 403, 'Endpoint is blocked by agent configuration');
   const { method } = request;

@@ -458,15 +458,15 @@ describe('blocking queries', () => {
 });
 
 test.each([
-  [{ blockCrossOrigin: true }, 403],
-  [{ blockCrossOrigin: true, responseHeaders: { 'access-control-allow-origin': '*' } }, 200],
-  [{}, 200],
+  [{}, 403],
+  [{ responseHeaders: { 'access-control-allow-origin': '*' } }, 200],
 ])('with %j, a write from a foreign origin gets %i', async (config, status) => {
   const server = await start(config);
   const put = async (headers: Record<string, string>) =>
     (await send(server, 'PUT', '/v1/kv/a', { headers })).status;
   expect(await put({ Origin: 'http://app.example' })).toBe(status);
   expect(await put({ Origin: 'http://app.example', Host: 'app.example' })).toBe(status);
+  expect(await put({ Origin: 'http://app.example', 'X-Consul-Token': 'invented' })).toBe(status);
   expect(await put({ Origin: server.url })).toBe(200);
   expect(await put({ Host: 'consul.example' })).toBe(200);
 });

@@ -12,6 +12,7 @@ import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 export interface PeerAddress {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
+  readonly localAddress?: string | undefined;
   /** The connection is a gateway's multiplexed one. */
   readonly isGateway?: true;
 }

@@ -89,6 +89,11 @@ export class HttpRequest implements Requester {
     return this.#incoming.clientAddress ?? plainAddress(this.#incoming.socket.remoteAddress ?? '');
   }
 
+  /** IP address at which the connection arrived; undefined for a unix socket. */
+  get localAddress(): string | undefined {
+    return this.#incoming.socket.localAddress;
+  }
+
   get isFromGateway(): boolean {
     return 'isGateway' in this.#incoming.socket;
   }
@@ -106,9 +111,14 @@ export class HttpRequest implements Requester {
 
   /** The ACL token's secret; '' is anonymous. */
   token(): string {
+    return this.sentToken() || this.context.dependencies.tokens.default;
+  }
+
+  /** Like `token`, without the agent's default token. */
+  sentToken(): string {
     this.#sentToken ??=
       this.query.text('token') || this.header('x-consul-token') || bearerToken(this.header('authorization'));
-    return this.#sentToken || this.context.dependencies.tokens.default;
+    return this.#sentToken;
   }
 
   /** `?datacenter` or `?dc`, '' meaning the agent's own. */

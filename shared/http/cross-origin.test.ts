@@ -4,8 +4,9 @@ import { isForeignBrowserRequest, type OriginPolicy } from './cross-origin.ts';
 function isForeign(headers: Record<string, string>, policy: Partial<OriginPolicy> = {}): boolean {
   const all: Record<string, string> = { host: '127.0.0.1:8500', ...headers };
   return isForeignBrowserRequest('GET', (name) => all[name], {
-    allowedOrigin: undefined,
-    isLoopback: true,
+    allowedOrigins: [],
+    localAddress: '::ffff:127.0.0.1',
+    hostName: 'MyHost',
     ...policy,
   });
 }
@@ -19,6 +20,12 @@ test.each([
   ['a no-cors GET', { 'sec-fetch-site': 'same-site', 'sec-fetch-dest': 'empty' }],
   ['a rebound name', NAMED_HOST],
   ['a rebound name that claims a proxy', { ...NAMED_HOST, 'x-forwarded-for': '127.0.0.1' }],
+  ['a rebound name that claims a gateway', { ...NAMED_HOST, 'x-proconsul-cluster': 'a' }],
+  ["a name that starts with the machine's", { host: 'myhost.app.example', 'user-agent': 'Mozilla/5.0' }],
+  [
+    'another site through a proxy',
+    { origin: 'https://app.example', 'sec-fetch-site': 'cross-site', 'x-forwarded-for': '192.0.2.1' },
+  ],
   ['a GET to a rebound name', { host: 'localhost.app.example', 'user-agent': 'Mozilla/5.0 (X11)' }],
 ])('refuses %s', (_, headers) => expect(isForeign(headers)).toBe(true));
 
@@ -28,17 +35,27 @@ test.each([
   ['PowerShell', { host: 'consul:8500', 'user-agent': 'Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4' }],
   ['the UI', { host: '[::1]:8500', origin: 'http://[::1]:8500' }],
   ['the UI behind a gateway', { origin: 'https://gateway.example', 'x-forwarded-for': '192.0.2.1' }],
+  ["the UI under the machine's name", { host: 'myhost:8500', origin: 'http://myhost:8500' }],
+  [
+    'a page that a gateway of 0.10.0 has admitted',
+    { origin: 'https://app.example', 'sec-fetch-site': 'cross-site', 'x-proconsul-cluster': 'a' },
+  ],
   ['a link to the UI', { 'sec-fetch-site': 'cross-site', 'sec-fetch-dest': 'document' }],
 ])('allows %s', (_, headers) => expect(isForeign(headers)).toBe(false));
 
-test('allows any host name on a listener that other machines can reach', () => {
-  expect(isForeign(NAMED_HOST, { isLoopback: false })).toBe(false);
-  expect(isForeign({ origin: 'https://app.example' }, { isLoopback: false })).toBe(true);
+test('allows any host name at an address that other machines can reach', () => {
+  expect(isForeign(NAMED_HOST, { localAddress: '192.0.2.1' })).toBe(false);
+  expect(isForeign({ origin: 'https://app.example' }, { localAddress: '192.0.2.1' })).toBe(true);
 });
 
 test('allows only the origins that CORS allows', () => {
   const results = ['*', NAMED_HOST.origin, 'https://other.example'].map((allowedOrigin) =>
-    isForeign(NAMED_HOST, { allowedOrigin }),
+    isForeign(NAMED_HOST, { allowedOrigins: [allowedOrigin] }),
   );
   expect(results).toEqual([false, false, true]);
+});
+
+test('an allowed origin admits its own GETs, which have no Origin', () => {
+  const allowedOrigins = ['https://other.example', NAMED_HOST.origin];
+  expect(isForeign({ host: NAMED_HOST.host, 'user-agent': 'Mozilla/5.0' }, { allowedOrigins })).toBe(false);
 });

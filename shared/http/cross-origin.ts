@@ -1,10 +1,14 @@
 /** Detects browser requests from foreign origins, which could otherwise reach an unauthenticated local API. */
 
+import { CLUSTER_HEADER } from '../cluster-identity.ts';
+
 export interface OriginPolicy {
-  /** The configured `Access-Control-Allow-Origin` value: one origin, or `*` to allow every request. */
-  readonly allowedOrigin: string | undefined;
-  /** The server listens on loopback only, so any DNS name in `Host` other than localhost indicates DNS rebinding. */
-  readonly isLoopback: boolean;
+  /** The origins that CORS allows. `*` allows every request. */
+  readonly allowedOrigins: readonly string[];
+  /** The address at which the connection arrived. On loopback, an unknown name in `Host` indicates DNS rebinding. */
+  readonly localAddress: string | undefined;
+  /** The machine's own name, which often resolves to a loopback address. */
+  readonly hostName?: string | undefined;
 }
 
 /** Returns a request header by its lower-case name. */
@@ -13,22 +17,33 @@ export type HeaderLookup = (name: string) => string | undefined;
 /** Localhost and IP literals: hosts that a DNS record cannot rebind. */
 const FIXED_HOST = /^(?:(?:[a-z0-9-]+\.)*localhost\.?|\d+(?:\.\d+){3}|\[[0-9a-f:.]+\])(?::\d+)?$/;
 
+/** A cheap test that spares other clients the rest. A same-origin GET to a rebound name has only its `User-Agent`. */
+export function isFromBrowser(header: HeaderLookup): boolean {
+  if (header('origin') !== undefined || header('sec-fetch-site') !== undefined) return true;
+  const userAgent = header('user-agent') ?? '';
+  return userAgent.startsWith('Mozilla/') && !userAgent.includes('PowerShell/');
+}
+
 /** Whether a web page on another origin sent the request. Following a link and non-browser clients never count. */
 export function isForeignBrowserRequest(method: string, header: HeaderLookup, policy: OriginPolicy): boolean {
-  const { allowedOrigin, isLoopback } = policy;
+  if (!isFromBrowser(header)) return false;
   const origin = header('origin');
   const site = header('sec-fetch-site');
-  // A same-origin GET to a rebound name carries neither header.
-  if (origin === undefined && site === undefined && !isBrowser(header('user-agent'))) return false;
-  if (allowedOrigin === '*' || (origin !== undefined && origin === allowedOrigin)) return false;
+  if (policy.allowedOrigins.some((allowed) => allowed === '*' || allowed === origin)) return false;
   const host = header('host')?.toLowerCase();
-  if (isLoopback && host !== undefined && !FIXED_HOST.test(host) && host !== hostOf(allowedOrigin))
-    return true;
-  // A proxy rewrites Host and applies its own policy. A foreign page needs a preflight to send this header.
-  if (header('x-forwarded-for') !== undefined || site === 'same-origin') return false;
+  if (host !== undefined && isRebound(host, policy)) return true;
+  // A gateway applies its own policy. A foreign page needs a preflight to send its header.
+  if (site === 'same-origin' || header(CLUSTER_HEADER) !== undefined) return false;
+  // A proxy may have rewritten Host, so that only `Sec-Fetch-Site` would tell.
+  if (site === undefined && header('x-forwarded-for') !== undefined) return false;
   if (origin !== undefined) return hostOf(origin) !== host;
   const isNavigation = method === 'GET' && header('sec-fetch-dest') === 'document';
   return site !== undefined && site !== 'none' && !isNavigation;
+}
+
+/** The text of the 403. @param remedy how to admit an origin */
+export function foreignOriginText(remedy: string): string {
+  return `Refused a browser request from another origin, or for an unknown host name. To admit the page's origin, ${remedy}. A reverse proxy must pass on the Host header (nginx: proxy_set_header Host $http_host).`;
 }
 
 /** Whether a listen address, without its port, is reachable from this machine only. */
@@ -36,10 +51,12 @@ export function isLoopbackHost(host: string): boolean {
   return /^(?:localhost|127(?:\.\d+){3}|::1|\[::1\])$/.test(host);
 }
 
-function isBrowser(userAgent = ''): boolean {
-  return userAgent.startsWith('Mozilla/') && !userAgent.includes('PowerShell/');
+function isRebound(host: string, { allowedOrigins, hostName, localAddress = '' }: OriginPolicy): boolean {
+  if (!isLoopbackHost(localAddress.replace(/^::ffff:/, '')) || FIXED_HOST.test(host)) return false;
+  if (host.replace(/:\d+$/, '') === hostName?.toLowerCase()) return false;
+  return !allowedOrigins.some((origin) => hostOf(origin) === host);
 }
 
-function hostOf(origin = ''): string {
+function hostOf(origin: string): string {
   return /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1] ?? '';
 }

@@ -64,6 +64,10 @@ export class Http1Exchange implements Exchange, FastExchange {
     this.#fetch = fetch;
   }
 
+  get localAddress(): string | undefined {
+    return this.#socket.localAddress;
+  }
+
   openBody(): Uint8Array | undefined {
     return this.#body;
   }

@@ -72,6 +72,10 @@ export class Http2Exchange implements Exchange {
     return this;
   }
 
+  get localAddress(): string | undefined {
+    return this.#stream.session?.socket?.localAddress;
+  }
+
   openBody(): AsyncIterable<Uint8Array> | undefined {
     const isEmpty = this.#stream.endAfterHeaders || headerOf(this.headers, 'content-length') === '0';
     return isEmpty ? undefined : chunksOf(this.#stream);

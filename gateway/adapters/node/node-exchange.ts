@@ -88,6 +88,7 @@ function openExchange(incoming: IncomingMessage, outgoing: ServerResponse): Exch
     prefix: '',
     headers: reusedHeaders(incoming.socket, incoming.rawHeaders),
     clientAddress: incoming.socket.remoteAddress?.replace(/^::ffff:/, '') ?? '',
+    localAddress: incoming.socket.localAddress,
     protocol: `HTTP/${incoming.httpVersion}`,
     gone,
     body: NO_BODY,

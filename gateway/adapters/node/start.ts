@@ -105,6 +105,7 @@ export async function startGateway({
     certificateLeftMs: () => untilExpiryMs(certificates.inUse(), clock.nowMs()),
     isLongRunning: true,
     ownsEventLoop: true,
+    hostName: hostname(),
     env,
     logger,
   });

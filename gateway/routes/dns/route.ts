@@ -9,7 +9,6 @@ import type { Upstream } from '../../upstream/attempt.ts';
 import { answerDohRequest, type DohRequest } from './doh.ts';
 
 export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upstream): Route {
-  const hasOriginPolicy = settings.localOnly || settings.corsOrigins.length > 0;
   return async (c) => {
     const { method, target, headers, body, clientAddress } = exchangeOf(c);
     const request: DohRequest = {
@@ -19,9 +18,7 @@ export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upst
       body: body.kind === 'none' ? null : body.kind === 'bytes' ? [body.bytes] : body.chunks,
     };
     const resolver = await resolvers.forToken(c.req.header('x-consul-token') ?? '');
-    const allowedOrigin = hasOriginPolicy
-      ? headerOf(poller.commonHeaders(), 'access-control-allow-origin')
-      : '*';
+    const allowedOrigin = headerOf(poller.commonHeaders(), 'access-control-allow-origin');
     const response = await answerDohRequest(
       request,
       resolver,

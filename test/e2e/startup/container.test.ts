@@ -223,10 +223,7 @@ test('the gateway reads its settings without a shell, and refuses foreign pages 
   runInitContainer(root, { PROCONSUL_ACLS: 'false' });
   expect(withEnvFile({ GATEWAY_DNS_TOKEN: '' }, args)).toMatchObject({
     GATEWAY_DNS_TOKEN: readFileSync(join(root, 'cluster/discovery.token'), 'utf8').trim(),
-    GATEWAY_LOCAL_ONLY: 'true',
   });
-  runInitContainer(root);
-  expect(withEnvFile({}, args)).not.toHaveProperty('GATEWAY_LOCAL_ONLY');
 });
 
 test('a restart of init replaces only the files that have changed', () => {
