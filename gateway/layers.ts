@@ -15,6 +15,7 @@ import {
 } from './cache/read-caches.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
 import { type Attempt, overTransport, type Upstream } from './upstream/attempt.ts';
+import { explicitAnonymous } from './upstream/caller-tokens.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
 import { hedging } from './upstream/hedge.ts';
 import { idempotencyKeys } from './upstream/idempotency.ts';
@@ -46,7 +47,8 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   // One attempt on one agent.
   const attempt = overTransport(upstream);
   const traced = settings.telemetryEndpoint === '' ? attempt : tracingAttempts(attempt);
-  const hedged = compose(traced, upstream.awaited.shortWaits, rereadAtLeader(upstream), hedge);
+  const anonymous = explicitAnonymous(upstream, () => caches.tokens.aclsEnabled());
+  const hedged = compose(traced, anonymous, upstream.awaited.shortWaits, rereadAtLeader(upstream), hedge);
 
   // One request to the pool.
   const live = compose(

@@ -11,6 +11,7 @@ import {
   PREFETCH_MS,
   REVALIDATE_MS,
 } from '../../shared/http/permission-epoch.ts';
+import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import { tokenOf } from '../http/caller.ts';
 import {
   credentials,
@@ -277,15 +278,9 @@ function unchangedSince(previous: Validation | undefined, epoch: PermissionEpoch
   return epoch === previous.epoch ? previous.unchangedSinceMs : previous.sentMs + REVALIDATE_MS;
 }
 
-export async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
-  const response = await dispatch({
-    ...internalRead(SELF, credentials(token)),
-    ...TIMEOUT,
-    kind: SELF_KIND,
-    isUrgent: true,
-  });
-  // Without a default token on the agent, this endpoint needs the anonymous token spelled out.
-  return token === '' && response.status === 403 ? readToken(dispatch, 'anonymous') : response;
+export function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
+  const request = internalRead(SELF, credentials(token || ANONYMOUS_SECRET));
+  return dispatch({ ...request, ...TIMEOUT, kind: SELF_KIND, isUrgent: true });
 }
 
 /** Consul sends no fingerprint. The index stands in, although unrelated ACL writes also raise it. */

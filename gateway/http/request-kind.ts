@@ -32,6 +32,8 @@ export interface RequestKind {
   readonly maxStaleMs: number | undefined;
   /** Whether the path is under `/v1/agent/`, which serves agent-local state. */
   readonly isAgentCall: boolean;
+  /** The gateway sends it on no caller's behalf. Without `GATEWAY_TOKEN`, an agent's default token applies to it. */
+  readonly isOwn?: true;
   /** From the operation table: what the request looks up, if it makes its client a consumer. */
   readonly subject: Subject | undefined;
   /** Whether the query string has `token`. */

@@ -123,7 +123,7 @@ export class MemberReporter {
       ...internalRead(MEMBER_REPORT_PATH, credentials(settings.token)),
       method: 'PUT',
       body: { kind: 'bytes', bytes, isChunked: false },
-      kind: kindOf('PUT', MEMBER_REPORT_PATH),
+      kind: { ...kindOf('PUT', MEMBER_REPORT_PATH), isOwn: true },
     });
     if (response.status !== 200) throw new RefusedReport(response.status, textOf(response));
   }

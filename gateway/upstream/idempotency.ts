@@ -207,7 +207,7 @@ const OPEN_SESSION: PoolRequest = {
   target: WRITE_SESSION_PATH,
   headers: [],
   body: NO_BODY,
-  kind: { ...kindOf('PUT', WRITE_SESSION_PATH), replay: 'always' },
+  kind: { ...kindOf('PUT', WRITE_SESSION_PATH), replay: 'always', isOwn: true },
   cancel: new Cancellation(),
   retryForMs: OPEN_RETRY_MS,
 };

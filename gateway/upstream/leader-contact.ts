@@ -11,6 +11,7 @@ import { discard, headerOf, jsonOf, type UpstreamResponse } from '../http/messag
 import { partOf } from '../http/scope.ts';
 import { queryValue, splitTarget } from '../http/target.ts';
 import type { Attempt, Upstream } from './attempt.ts';
+import { isConfidential } from './caller-tokens.ts';
 import {
   abandonRequests,
   CUT_OFF_MS,
@@ -126,7 +127,13 @@ export function rereadAtLeader({ pool, poller, isLongRunning, clock }: Upstream)
       startMs: number,
     ): Promise<UpstreamResponse> => {
       const nowMs = clock.monotonicMs();
-      const leader = pool.pick({ kind: 'leader' }, new Set([request.node]), nowMs, Number.POSITIVE_INFINITY);
+      const leader = pool.pick(
+        { kind: 'leader' },
+        new Set([request.node]),
+        nowMs,
+        Number.POSITIVE_INFINITY,
+        isConfidential(request),
+      );
       if (leader === undefined || isCutOff(leader, nowMs)) return first;
       const pending = reread(request, leader);
       const limitMs = REREAD_MS + 2 * Math.min(nowMs - startMs, MAX_ROUND_TRIP_MS);

@@ -214,6 +214,7 @@ export class NodePool {
    * resort, because health information may be wrong.
    *
    * @param maxBlockingQueries the per-agent limit without multiplexing; Infinity for a non-blocking request
+   * @param isConfidential excludes client agents that are not configured, even as the last resort
    * @returns undefined when every eligible agent was tried
    */
   pick(
@@ -221,6 +222,7 @@ export class NodePool {
     tried: ReadonlySet<PoolNode>,
     nowMs: number,
     maxBlockingQueries: number,
+    isConfidential = false,
   ): PoolNode | undefined {
     if (prefer.kind === 'only') {
       const node = this.#nodes.get(prefer.url);
@@ -234,6 +236,7 @@ export class NodePool {
     const unhealthy: PoolNode[] = [];
     let isAnyCutOff = false;
     for (const node of this.#nodes.values()) {
+      if (isConfidential && node.role !== 'server' && !this.#seeds.includes(node.url)) continue;
       const isAvoided = isCutOff(node, nowMs) && isMovable(prefer);
       isAnyCutOff ||= isAvoided;
       if (tried.has(node) || isFull(node, maxBlockingQueries)) continue;

@@ -20,7 +20,15 @@ import { countLookup } from './lookups.ts';
 import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { QuerySyntaxError } from './query-string.ts';
-import { errorReply, isStream, NOT_FOUND, type Reply, type StreamReply, textReply } from './reply.ts';
+import {
+  errorReply,
+  hasToken,
+  isStream,
+  NOT_FOUND,
+  type Reply,
+  type StreamReply,
+  textReply,
+} from './reply.ts';
 import { type HttpContext, HttpRequest } from './request.ts';
 import { logFailed, logFinished, maskedUrl } from './request-log.ts';
 import { apiCounters, countOutcome, requestTimers } from './request-metrics.ts';
@@ -150,7 +158,7 @@ export function createDispatcher(
         response.destroy();
       }
       if (!isStream(reply) && reply.error !== undefined && reply.error !== SHUTTING_DOWN && !isGone)
-        logFailed(log, incoming, reply.error, request.isFromGateway, request.token() === '');
+        logFailed(log, incoming, reply.error, request.isFromGateway, !hasToken(request.token()));
       if (!isLogged && timer === undefined) return;
       const tookMs = env.clock.monotonicMs() - startedMs;
       timer?.add(tookMs);

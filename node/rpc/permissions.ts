@@ -507,7 +507,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     ...NODE_WRITE,
     filter: { by: ['node', 'service'], keep: visibleInventory },
   },
-  // The definitions hold tokens.
+  // The definitions hold checks' headers, and the tokens of alias checks.
   floatingGet: NODE_WRITE,
   floatingAliased: NODE_WRITE,
   gatewayStatus: { needs: () => [AS_GATEWAY] },

@@ -126,9 +126,16 @@ function applyCheck(
     suspendedStatus: (before ?? stored).suspendedStatus,
     isInterrupted: before?.isInterrupted,
   };
-  const restarts = before === undefined || !isDeepStrictEqual(before.definition, runs);
+  const restarts = before === undefined || !isDeepStrictEqual(probeOf(before.definition), probeOf(runs));
   const isKnown = wanted.Status === check.Status && wanted.Output === check.Output;
   registry.setFloatingCheck(record, restarts, isKnown);
+}
+
+/** Only a remote alias check uses its token. The servers send that of any other only to the caller who has it. */
+function probeOf(definition: CheckDefinition | undefined): CheckDefinition | undefined {
+  if (definition === undefined || definition.AliasNode) return definition;
+  const { Token: _token, ...probe } = definition;
+  return probe;
 }
 
 /** The output for a check that this agent may not run, or undefined. */

@@ -5,7 +5,7 @@ import { nameFilter } from '../../../shared/collections/name-filter.ts';
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf, SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
-import { isDenied } from '../anti-entropy/messages.ts';
+import { isDenied, withAnyToken } from '../anti-entropy/messages.ts';
 import {
   applyPlacement,
   isOrphan,
@@ -21,6 +21,8 @@ export interface OrphansOptions extends PlacementOptions {
   readonly cluster?: (() => ClusterIdentity | undefined) | undefined;
   /** Registers the service unless its ID is placed. Rejects with a ConsulError. */
   readonly offer: (parts: FloatingPart[], token: string) => Promise<void>;
+  /** Tried for a service whose registering token the agent does not have, or the new cluster refuses. */
+  readonly ownTokens: () => readonly string[];
   /** The node on which the cluster has placed the ID, or null. Rejects with a ConsulError. */
   readonly assignedAgentOf: (id: string) => Promise<string | null>;
   /** Called with a filter of the orphans' service names, or undefined once there are none. */
@@ -116,7 +118,7 @@ export class Orphans {
     );
   }
 
-  /** @param token undefined offers each service with the token that registered it @returns the failures */
+  /** @param token undefined offers each service with the token that registered it, and the agent's own @returns the failures */
   async #offerAll(token: string | undefined, maxFailures: number): Promise<unknown[]> {
     const failures: unknown[] = [];
     await this.#setAsideStrays().catch((error: unknown) => failures.push(error));
@@ -163,11 +165,12 @@ export class Orphans {
 
   /** A placement from a restore or a later registration wins. */
   async #offer(id: string, token: string | undefined): Promise<void> {
-    const { assignedAgentOf, nodeName, offer, registry } = this.#options;
+    const { assignedAgentOf, nodeName, offer, ownTokens, registry } = this.#options;
     if (!this.#has(id)) return;
     const parts = this.#partsOf(id);
     try {
-      await offer(parts, token ?? parts[0]?.token ?? '');
+      const tokens = token === undefined ? [parts[0]?.token || [], ownTokens()].flat() : [token];
+      await withAnyToken(tokens, (each) => offer(parts, each));
     } catch (error) {
       const mayExist = isDenied(error) || messageOf(error).endsWith(SERVICE_MODIFIED);
       const assigned = mayExist ? await assignedAgentOf(id) : null;

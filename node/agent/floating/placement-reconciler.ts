@@ -118,6 +118,7 @@ export class PlacementReconciler {
       ...options,
       store: orphanFile(options.dataDir, options.manifest),
       offer: (parts, token) => this.register(parts, true, { token }, { cas: 0 }),
+      ownTokens: () => [options.agentToken(), options.defaultToken()],
       assignedAgentOf: (id) => this.#assignedAgentOf(id, options.agentToken()),
     });
   }
@@ -444,7 +445,17 @@ export class PlacementReconciler {
     );
     // The agent's own token reads the whole placement. The watch makes up for a failed read.
     if (isRedacted) await this.#fetch([placed]).catch(() => undefined);
-    else this.#apply(placed);
+    else this.#apply(this.#withKnownTokens(placed));
+  }
+
+  /** A write's response omits other callers' tokens. An agent without a token of its own still needs those that it has. */
+  #withKnownTokens(placed: PlacedService): PlacedService {
+    const { state } = this.#options.registry;
+    const parts = placed.parts.map((part) => {
+      const known = state.service(part.service.ID);
+      return part.token === '' && known?.floating !== undefined ? { ...part, token: known.token } : part;
+    });
+    return { ...placed, parts };
   }
 
   #callFor({ token, requestId }: Credentials): CallOptions {

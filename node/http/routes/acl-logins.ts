@@ -27,7 +27,7 @@ import {
   aclOidcMethodList,
 } from '../../rpc/endpoints.ts';
 import { PLAIN_READ, serveRead } from '../read.ts';
-import { booleanReply, jsonReply } from '../reply.ts';
+import { booleanReply, hasToken, jsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { bodyOf, sameId, serveOne } from './acl-parts.ts';
@@ -109,7 +109,7 @@ export const aclLoginHandlers: Handlers<LoginOperation> = {
   },
   aclLogout: async (request) => {
     const secret = request.token();
-    if (secret === '') throw new ConsulError('permission-denied', 401, 'Supplied token does not exist');
+    if (!hasToken(secret)) throw new ConsulError('permission-denied', 401, 'Supplied token does not exist');
     return booleanReply(await write(request, aclLogout, { secret }), request.isPretty);
   },
 };

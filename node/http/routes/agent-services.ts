@@ -22,7 +22,7 @@ import { agentService, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
-import { EMPTY_OK, errorReply, jsonReply, type Reply, textReply } from '../reply.ts';
+import { EMPTY_OK, errorReply, hasToken, jsonReply, type Reply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import {
   agentOf,
@@ -204,7 +204,7 @@ function casOf(request: HttpRequest): number | undefined {
 /** Anti-entropy uses the token in the body, or else the request's token. */
 export function withToken<T extends { readonly Token?: string }>(definition: T, request: HttpRequest): T {
   const Token = request.token();
-  const isExplicit = Token !== request.context.dependencies.tokens.default && Token !== '';
+  const isExplicit = Token !== request.context.dependencies.tokens.default && hasToken(Token);
   return definition.Token === undefined && isExplicit ? { ...definition, Token } : definition;
 }
 

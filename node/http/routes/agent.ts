@@ -8,7 +8,7 @@ import { filterInSteps } from '../../lib/filter/apply.ts';
 import { runInTurns } from '../../lib/steps.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit } from '../authorize.ts';
-import { jsonReply, type Reply } from '../reply.ts';
+import { hasToken, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { agentCheckHandlers } from './agent-checks.ts';
@@ -36,7 +36,7 @@ export const agentHandlers: Handlers<keyof typeof AGENT_OPERATIONS> = {
   async agentJoin(request) {
     await permit(request, 'agentJoin', undefined).catch((error: unknown) => {
       // A new server resolves no token until it has joined. Like a client agent without servers, it applies the default policy.
-      const isUnresolved = toConsulError(error).code === 'no-leader' && request.token() === '';
+      const isUnresolved = toConsulError(error).code === 'no-leader' && !hasToken(request.token());
       if (!isUnresolved || request.context.config.acl.defaultPolicy !== 'allow') throw error;
     });
     return done(agentOf(request).join(request.rest, request.query.text('wan') !== ''));

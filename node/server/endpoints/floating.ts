@@ -65,7 +65,7 @@ import {
 import { hostBoundServices } from '../../state/floating/host-bound.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
-import { mayHost, withoutOtherTokens } from '../floating-hosts.ts';
+import { mayHost, withoutOtherTokens, withoutStoredTokens } from '../floating-hosts.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { floatingAdmission } from '../meta-key-admission.ts';
 import { checkNodeId, namedService } from './catalog.ts';
@@ -116,7 +116,10 @@ export const floatingHandlers = [
   readFromTables(floatingOnNode, (tables, { node }) => placedOn(tables, node)),
   readFromTables(floatingChanges, (tables, { node, since }) => placementChanges(tables, node, since)),
   readFromTables(floatingInventory, (tables, { node }) => nodeInventory(tables, node)),
-  readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
+  readFromTables(floatingGet, (tables, { node, ids }) => {
+    const result = placedServices(tables, node, ids);
+    return { ...result, value: result.value.map(withoutStoredTokens) };
+  }),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
   readFromTables(floatingAliased, aliasedInstances),
   readFromTables(floatingHostBound, hostBoundServices),

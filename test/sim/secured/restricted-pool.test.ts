@@ -83,7 +83,7 @@ test("a request for an application host's own service names that agent", () =>
     );
   }));
 
-test('the token that registered a floating service reaches only its agent', () =>
+test('the token that registered a floating service reaches its agent only for an alias check', () =>
   restricted(async (cluster) => {
     const token = (await createTeams(cluster)).a.SecretID;
     const { server } = cluster.agent('server1');
@@ -93,7 +93,7 @@ test('the token that registered a floating service reaches only its agent', () =
         { node: 'client1', ids: IDS },
         { datacenter: '', token: agentToken(node), consistency: 'default' },
       );
-    expect(JSON.stringify(await read('client1'))).toContain(MANAGEMENT);
+    expect(JSON.stringify(await read('client1'))).not.toContain(MANAGEMENT);
     await expect(read(APPLICATION_HOST)).rejects.toThrow('Permission denied');
     const change = { id: IDS[0], node: 'client1', set: [], remove: [] };
     expect(
