@@ -53,8 +53,7 @@ describe('operations', () => {
         headers: { Origin, 'Access-Control-Request-Method': 'GET' },
       });
     expect((await preflight('https://a.test')).status).toBe(204);
-    await preflight('https://b.test');
-    expect(requestsWith(`OPTIONS ${path}`)).toHaveLength(1);
+    expect((await preflight('https://b.test')).status).toBe(403);
   });
 
   test('/metrics counts requests and agents', async () => {

@@ -29,7 +29,7 @@ test.each([
   const before = queryObjects(Context);
   const responses = Array.from({ length: WATCHES }, (_, i) =>
     once(
-      session.request({ ':path': `/v1/kv/${i}?index=9`, origin: 'https://a.example' }).resume(),
+      session.request({ ':path': `/v1/kv/${i}?index=9`, origin: changes.corsOrigins?.[0] }).resume(),
       'response',
     ),
   );
