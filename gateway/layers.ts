@@ -2,7 +2,6 @@
 
 import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
 import { conditionalReads } from './cache/conditional-reads.ts';
-import { lowerEqualIndexes } from './cache/former-indexes.ts';
 import { enforceMinIndex } from './cache/min-index.ts';
 import {
   blockingCapacity,
@@ -66,12 +65,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   // Responses from memory.
   const caches: ReadCaches = createReadCaches(live, upstream, stores);
   const withFallback = compose(live, caches.fallback.layer);
-  const cached = compose(
-    withFallback,
-    serveFromViews(caches, caches.fallback),
-    enforceMinIndex,
-    lowerEqualIndexes(upstream.awaited),
-  );
+  const cached = compose(withFallback, serveFromViews(caches, caches.fallback), enforceMinIndex);
 
   // The same for DNS and Prometheus.
   const discover = compose(live, caches.discoveryFallback.layer);

@@ -54,7 +54,7 @@ const HTTP_LOADS: Readonly<Record<string, HttpShape>> = {
       Buffer.from(JSON.stringify({ Name: `b-${n % 1000}`, Port: 1 + (n % 60_001) })),
     ],
   },
-  watchers: { connections: 800, request: (n) => [`kv/b/tree/${n % 20_000}?index=999999999&wait=1s`] },
+  watchers: { connections: 800, request: (n) => [`kv/b/tree/${n % 20_000}?index=9999999999&wait=1s`] },
 };
 
 /** The loads whose backlog can outlast them by minutes come last. */

@@ -32,7 +32,7 @@ export class IncompleteCatalog extends ConsulError {
   }
 }
 
-export function withShortWait<R extends PoolRequest>(request: R): R {
+function withShortWait<R extends PoolRequest>(request: R): R {
   const isLong = (request.kind.blocking?.waitMs ?? 0) > SHORT_WAIT_MS;
   return isLong ? { ...request, ...withWait(request, SHORT_WAIT_MS) } : request;
 }
@@ -76,10 +76,6 @@ export class AwaitedServices {
     this.#formerIndexesUntilMs = this.#clock.monotonicMs() + FORMER_INDEX_MS;
   }
 
-  expectsFormerIndexes(): boolean {
-    return this.#clock.monotonicMs() < this.#formerIndexesUntilMs;
-  }
-
   listed(agents: readonly ListedAgent[], clusterId: string | undefined): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#replacedMs > ARRIVAL_MS) this.#absent.clear();
@@ -96,12 +92,14 @@ export class AwaitedServices {
           response.status === 200 && this.#concerns(request) ? this.#fail(request, response) : response,
         );
 
-  /** No change ends a blocking query whose index is ahead of the new cluster's, so only its timeout corrects it. */
+  /** Consul, and releases before 0.11.0, hold a blocking query with another cluster's higher index for its whole wait. */
   readonly shortWaits =
     <R extends PoolRequest>(next: Dispatch<R>): Dispatch<R> =>
     (attempt) =>
       next(
-        attempt.kind.blocking !== undefined && this.expectsFormerIndexes() ? withShortWait(attempt) : attempt,
+        attempt.kind.blocking !== undefined && this.#clock.monotonicMs() < this.#formerIndexesUntilMs
+          ? withShortWait(attempt)
+          : attempt,
       );
 
   #isWaiting(): boolean {

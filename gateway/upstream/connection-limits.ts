@@ -2,6 +2,7 @@
 
 import { type Clock, sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { boundedWaitMs } from '../../shared/http/foreign-index.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
 import { splitTarget } from '../http/target.ts';
@@ -69,13 +70,17 @@ function limitConcurrency(next: Dispatch, limit: number): Dispatch {
 function holdOrPoll(hold: Dispatch, poll: Dispatch, maxHeld: () => number, clock: Clock): Dispatch {
   let held = 0;
   return async (request) => {
-    const dueMs = clock.monotonicMs() + (request.kind.blocking?.waitMs ?? 0);
+    const { seen, waitMs = 0 } = request.kind.blocking ?? {};
+    const startMs = clock.monotonicMs();
+    let dueMs = startMs + waitMs;
     while (held >= maxHeld()) {
       // Keeps the routing, which may name one agent.
       const response = await poll({
         ...withoutWait(request),
         kind: { ...request.kind, blocking: undefined },
       });
+      dueMs =
+        startMs + boundedWaitMs(waitMs, Number(seen), Number(headerOf(response.headers, 'x-consul-index')));
       const leftMs = dueMs - clock.monotonicMs();
       if (leftMs <= 0 || !isUnchanged(request, response)) return response;
       // The response is being discarded, so its errors are irrelevant.

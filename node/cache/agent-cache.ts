@@ -4,6 +4,7 @@ import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { boundedWaitMs } from '../../shared/http/foreign-index.ts';
 import { type Blocking, follow } from '../lib/follow.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import { valueSize } from '../lib/value-size.ts';
@@ -179,7 +180,11 @@ export class AgentCache<Reply extends IndexedReply> {
     { minIndex = 0, signal, waitMs = 0 }: CacheLookup<Reply>,
   ): Promise<void> {
     const { clock, random } = this.#env;
-    const endMs = clock.monotonicMs() + waitMs * (1 + random.next() / JITTER_FRACTION);
+    const startMs = clock.monotonicMs();
+    const jitter = 1 + random.next() / JITTER_FRACTION;
+    // A refresh lowers the entry's index when the cluster has been replaced.
+    const leftMs = () =>
+      startMs + boundedWaitMs(waitMs, minIndex, entry.reply.meta.index) * jitter - clock.monotonicMs();
     const listen = (changed: () => void) => {
       entry.waiters.add(changed);
       return () => entry.waiters.delete(changed);
@@ -188,9 +193,9 @@ export class AgentCache<Reply extends IndexedReply> {
       !entry.isRevoked &&
       !entry.stop.signal.aborted &&
       entry.reply.meta.index <= minIndex &&
-      clock.monotonicMs() < endMs
+      leftMs() > 0
     )
-      await until(clock, endMs - clock.monotonicMs(), listen, signal);
+      await until(clock, leftMs(), listen, signal);
   }
 
   #isCurrent({ agesFromMs }: Entry<Reply>): boolean {

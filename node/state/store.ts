@@ -5,7 +5,7 @@ import type { Change } from './change.ts';
 import { transact } from './collections/ordered-map.ts';
 import { Restore, type Restored } from './snapshots/restore.ts';
 import { readSnapshot, snapshotChunks } from './snapshots/snapshot.ts';
-import { indexOffset, restoredIndex } from './table-indexes.ts';
+import { indexOffset, markRestored, restoredIndex } from './table-indexes.ts';
 import { snapshotOf, Tables } from './tables.ts';
 import { WatchRegistry } from './watch-registry.ts';
 
@@ -44,7 +44,7 @@ export class Store {
     return this.#version;
   }
 
-  /** The offset of state indexes from log indexes, ≥ 0. See `restore`. */
+  /** The offset of state indexes from log indexes, ≥ 0. See `raiseIndexes` and `finishRestore`. */
   get indexOffset(): number {
     return this.#indexOffset;
   }
@@ -94,6 +94,13 @@ export class Store {
     // After a bulk change it is faster to notify all watchers.
     if (watches.touches > 0) this.watches.touchAll('changed');
     return made;
+  }
+
+  /** Raises the offset of all later indexes, and ends every blocking query. A lower offset changes nothing. */
+  raiseIndexes(logIndex: number, offset: number): void {
+    if (offset <= this.#indexOffset) return;
+    markRestored(this.#tables, logIndex + offset, offset);
+    this.#replace(this.#tables);
   }
 
   /** Starts a user restore. Its later steps throw `Refusal` on failure and leave the data unchanged. */

@@ -30,13 +30,13 @@ const NODE_REMOVAL = 'node-removal';
 /** The highest index of any reaped tombstone. */
 const REAPED = 'reaped';
 
-/** The index of the last snapshot restore. No response has a lower index. */
+/** The index of the last snapshot restore, or the cluster's first one. No response has a lower index. */
 const RESTORED = 'restored';
 
 /** Present once an agent has returned a lost cluster's floating service to this one. */
 const SUCCESSOR = 'successor';
 
-/** The offset of state indexes from log indexes, set by restoring a snapshot with higher indexes. */
+/** The offset of state indexes from log indexes, set for a new cluster and by restoring a snapshot with higher indexes. */
 const OFFSET = 'offset';
 
 /** The newest change of any of the tables, ≥ 1. */
@@ -108,7 +108,7 @@ export function raiseReaped(tables: Tables, index: number): void {
   tables.indexes.set(REAPED, Math.max(index, reapedIndex(tables)));
 }
 
-/** 0 when no snapshot was restored. */
+/** The floor of all responses' indexes, ≥ 0. */
 export function restoredIndex(tables: Tables): number {
   return tables.indexes.get(RESTORED) ?? 0;
 }

@@ -29,6 +29,7 @@ import type { ReplicaAccess } from '../replicas/replicas.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
 import { DeadServers } from './dead-servers.ts';
+import { commitFirstIndex } from './first-index.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
 import { endMaintenanceOnTime } from './floating/maintenance-ends.ts';
 import { commitIdentity } from './identity.ts';
@@ -121,6 +122,7 @@ export class LeaderDuties {
     this.#options.log.info('cluster leadership acquired');
     await this.#passBarrier();
     await this.#raiseLevel();
+    if (!this.#isStopped) await commitFirstIndex(this.#options);
     if (this.#isStopped) return;
     this.#startSessions();
     this.#tombstones.start();

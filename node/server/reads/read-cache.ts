@@ -8,6 +8,7 @@ import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
+import { boundedWaitMs } from '../../../shared/http/foreign-index.ts';
 import { heapLimit } from '../../../shared/node/memory-limit.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';
@@ -382,7 +383,9 @@ export class ReadCache {
   }
 
   #wait(entry: Entry, options: BlockOptions): Promise<CachedResult> {
-    const pendingResult = this.#waits.begin(entry.waiters, options, {
+    const waitMs = boundedWaitMs(options.waitMs, options.minIndex, entry.result.index);
+    const bounded = waitMs === options.waitMs ? options : { ...options, waitMs };
+    const pendingResult = this.#waits.begin(entry.waiters, bounded, {
       timedOut: (waiter) => this.#onTimeout(entry, waiter),
       aborted: (waiter, reason) => this.#settle(entry, waiter)?.reject(reason),
     });

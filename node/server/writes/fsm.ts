@@ -15,6 +15,7 @@ import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
 import { undoConfigured, undoDropped } from '../endpoints/undo.ts';
+import { indexesRaised } from '../leader/first-index.ts';
 import { identified } from '../leader/identity.ts';
 import { rosterChanged } from '../leader/members/gateway-roster.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
@@ -28,6 +29,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
     ...RESTORE_COMMANDS,
     identified,
+    indexesRaised,
     rosterChanged,
     leaderRecorded,
     nodeNoted,

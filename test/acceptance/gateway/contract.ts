@@ -215,7 +215,7 @@ export function contractTests(
     const paths = [
       '/v1/catalog/nodes',
       '/resolve?name=a.service.consul',
-      '/v1/kv/idle?index=999999',
+      '/v1/kv/idle?index=9999999999',
       '/v1/watch?kv=idle',
     ];
     for (let round = 0; round < resets / 20; round++) {

@@ -194,7 +194,7 @@ function largeRequest(dice: Dice, dc: string) {
 }
 
 function readMode(dice: Dice): string {
-  return dice.one(['', '', '&stale', '&consistent', '&index=1', '&index=999999999&wait=100ms']);
+  return dice.one(['', '', '&stale', '&consistent', '&index=1', '&index=9999999999&wait=100ms']);
 }
 
 /** Replaces an instance with curl and waits until Prometheus has only the new one, at least twice. */

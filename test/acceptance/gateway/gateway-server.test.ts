@@ -10,6 +10,7 @@ import { testCa } from '../../../node/tls/testing/certificates.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
+import { currentIndex } from '../../e2e/current-index.ts';
 import { startTestGateway, type TestGateway } from '../../e2e/gateway-process.ts';
 import { dig } from '../../e2e/tools.ts';
 import { startTraceCollector } from '../../e2e/trace-collector.ts';
@@ -131,9 +132,10 @@ test('each process exports metrics under its own instance ID', async () => {
 
 test('the limit on blocking queries applies to all processes together', async () => {
   const { url } = await start({ GATEWAY_MUX: 'false', GATEWAY_MAX_BLOCKING_QUERIES: '6' });
+  const index = await currentIndex(url, 'kv/0', TOKEN);
   const statuses: number[] = [];
   for (let i = 0; i < 40; i++)
-    fetch(`${url}/v1/kv/${i}?index=999999`, { headers }).then(
+    fetch(`${url}/v1/kv/${i}?index=${index}`, { headers }).then(
       ({ status }) => statuses.push(status),
       // The admitted ones end with the gateway.
       () => undefined,

@@ -346,15 +346,6 @@ describe.skipIf(program === undefined)('cluster identity', () => {
     await untilVoters(cluster.servers, cluster.servers);
     await expect.poll(() => passing(cluster)).toEqual(IDS);
     await targets.expectKept(cluster);
-
-    // Prometheus may hold the same index from the lost cluster, and would ignore a response that has it.
-    const indexOf = async (query: string) => {
-      const init = { headers: { 'User-Agent': 'Go-http-client/1.1' } };
-      const { headers } = await cluster.fetch(cluster.firstGateway, `health/service/web?stale${query}`, init);
-      return Number(headers.get('X-Consul-Index'));
-    };
-    const change = async (index: number) => (await indexOf(`&index=${index}&wait=100ms`)) - index;
-    await expect.poll(async () => change(await indexOf(''))).toBe(-1);
   });
 
   test('on a secured cluster they outlast a restart of their agent, and return with one command', async () => {

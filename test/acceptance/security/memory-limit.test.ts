@@ -8,6 +8,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { currentIndex } from '../../e2e/current-index.ts';
 import { createMemoryCgroup } from './memory-cgroup.ts';
 
 const MIB = 2 ** 20;
@@ -24,7 +25,6 @@ const CHART = {
   'a gateway': { bytes: chartBytes('gateway'), servers: 3, heap: { flag, percent } },
   'an agent': { bytes: chartBytes('servers') },
 };
-const watch = (service: number) => `/v1/health/service/s${service}?index=999999&stale=&wait=10m`;
 
 /** Where the limit is not enforced, it is configured, with the heap that Node.js would choose. */
 async function start(
@@ -67,6 +67,10 @@ async function start(
   for (const each of cluster.servers.slice(1)) each.start();
   server.start([], isGateway ? {} : limited);
   await cluster.waitUntilReady();
+  // The index of an absent service rises until the last server is in the catalog.
+  await eventually(async () => (await cluster.call(server, 'catalog/service/consul')).length === servers);
+  const index = await currentIndex(server.url, 'health/service/s0', cluster.token);
+  const watch = (service: number) => `/v1/health/service/s${service}?index=${index}&stale=&wait=10m`;
   const gateway =
     isGateway &&
     (await cluster.gateway('gateway', {
@@ -90,6 +94,7 @@ async function start(
   };
   await eventually(async () => (await get('/v1/catalog/nodes')).includes('server1'));
   const target = {
+    watch,
     get,
     closeAll,
     maxBytes,
@@ -161,9 +166,9 @@ async function expectFull(target): Promise<void> {
 describe.runIf(process.platform === 'linux').each(['a gateway', 'an agent'])('%s', (via) => {
   test('holds 8,000 HTTP/1.1 watchers in 512 MiB, and refuses the excess', async () => {
     const target = await start(via);
-    await target.http1(8000, watch);
+    await target.http1(8000, target.watch);
     expect(target.ended).toBe(0);
-    await target.http1(1000, watch);
+    await target.http1(1000, target.watch);
     await expectFull(target);
   });
 
@@ -187,7 +192,7 @@ describe.runIf(process.platform === 'linux').each(['a gateway', 'an agent'])('%s
 
   test('keeps a configured limit, at which idle connections make room', async () => {
     const target = await start(via, { bytes: 128 * MIB, isEnforced: false });
-    await target.http1(1900, () => watch(0));
+    await target.http1(1900, () => target.watch(0));
     await expectFull(target);
     target.closeAll();
     const isAdmitted = async () => (await target.get('/v1/catalog/nodes?index=1')).includes('200 OK');

@@ -9,6 +9,7 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { currentIndex } from '../../e2e/current-index.ts';
 import { pace } from '../../timing.ts';
 
 /** A minute, and the time to notice it. */
@@ -67,8 +68,9 @@ describe.runIf(process.platform === 'linux').concurrent.each(['a gateway', 'an a
       await once(session, 'connect');
       const request = (path) =>
         session.request({ ':path': path, 'x-consul-token': cluster.token }).on('error', () => undefined);
+      const index = await currentIndex(cluster.servers[0].url, 'kv/tree/0', cluster.token);
       const paused = Array.from({ length: 20 }, (_, i) => request(`/v1/kv/tree/${i}`));
-      const watch = request('/v1/kv/tree/0?index=999999');
+      const watch = request(`/v1/kv/tree/0?index=${index}`);
       if (isAgent) {
         await pace(STALLED_MS);
         const bodies = await Promise.all(paused.map((each) => json(each)));

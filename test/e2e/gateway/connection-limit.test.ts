@@ -122,6 +122,6 @@ test('a gateway multiplexes as soon as the agent accepts it', async () => {
   await using gateway = await startGateway('Node', server.url);
   release();
   await eventually(async () => (await fetch(`${gateway.url}/ready`)).ok);
-  const keys = Array.from({ length: 2 * LIMIT }, (_, i) => `kv/absent-${i}?index=999999&wait=1s`);
+  const keys = Array.from({ length: 2 * LIMIT }, (_, i) => `kv/absent-${i}?index=9999999999&wait=1s`);
   expect(new Set(await Promise.all(keys.map((key) => outcome(gateway, key))))).toEqual(new Set(['404 ']));
 });

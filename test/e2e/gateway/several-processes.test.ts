@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { currentIndex } from '../current-index.ts';
 
 const HELD_LIMIT = 20;
 const times = (length: number, each: (i: number) => unknown) =>
@@ -47,6 +48,7 @@ describe.each([1, 4])('with GATEWAY_PROCESSES=%i', (processes) => {
       session.request({ ':path': path, ':method': method, 'x-consul-token': cluster.token });
     return { maxConcurrentStreams, send, close: () => session.destroy() };
   };
+  const indexOf = (path: string) => currentIndex(cluster.servers[0].url, path, cluster.token);
   const statusOf = async (stream) => (await responseTo(stream.resume()))[':status'];
 
   beforeAll(async () => {
@@ -58,9 +60,10 @@ describe.each([1, 4])('with GATEWAY_PROCESSES=%i', (processes) => {
   test('one connection carries 10,000 different watches', async () => {
     const { maxConcurrentStreams, send } = await openSession();
     expect(maxConcurrentStreams).toBeGreaterThan(10_000);
+    const index = await indexOf('health/service/s0');
     let ended = 0;
     for (let i = 1; i <= 10_000; i++) {
-      send(`/v1/health/service/s${i}?index=999999`).on('response', () => ended++);
+      send(`/v1/health/service/s${i}?index=${index}`).on('response', () => ended++);
       if (i % 500 === 0) expect(await statusOf(send('/v1/status/leader'))).toBe(200);
     }
     expect(ended).toBe(0);
@@ -69,9 +72,10 @@ describe.each([1, 4])('with GATEWAY_PROCESSES=%i', (processes) => {
   if (processes === 1)
     test('watches that fill the connection to the agent leave room for short requests', async () => {
       const sessions = await times(2, () => openSession());
+      const index = await indexOf('kv/w0');
       let ended = 0;
       for (let i = 1; i <= 17_000; i++) {
-        sessions[i % 2].send(`/v1/kv/w${i}?index=999999`).on('response', () => ended++);
+        sessions[i % 2].send(`/v1/kv/w${i}?index=${index}`).on('response', () => ended++);
         if (i % 500 === 0)
           expect(await times(2, (n) => statusOf(sessions[n].send('/v1/status/leader')))).toEqual([200, 200]);
       }
@@ -104,10 +108,11 @@ describe.each([1, 4])('with GATEWAY_PROCESSES=%i', (processes) => {
       GATEWAY_UPLOAD_BUDGET: '4096',
     });
     onTestFinished(() => small.crash());
+    const index = await indexOf('kv/w0');
     const firstRefusal = async (send) =>
       text(await Promise.any(Array.from({ length: 9 }, (_, i) => responseTo(send(i)))));
     const ending = processes === 1 ? '$' : ' The limit is divided among 4 processes';
-    expect(await firstRefusal((i) => open(`/v1/kv/w${i}?index=999999`, small).end())).toMatch(
+    expect(await firstRefusal((i) => open(`/v1/kv/w${i}?index=${index}`, small).end())).toMatch(
       new RegExp(`blocking-queries. or add gateways.${ending}`),
     );
     const upload = () => {

@@ -85,7 +85,7 @@ test('watches beyond the connection limit name the setting', async () => {
   onTestFinished(() => stop.abort());
   const init = { signal: stop.signal };
   const watches = Array.from({ length: 2 * LIMIT }, (_, i) =>
-    outcome(cluster.fetch(worker, `kv/watched-${i}?index=999999&wait=20s`, init)).catch(String),
+    outcome(cluster.fetch(worker, `kv/watched-${i}?index=9999999999&wait=20s`, init)).catch(String),
   );
   expect(await Promise.race(watches)).toMatch(/^503 .*Raise limits\.http_max_conns_per_client/);
   expect(tunnel.open.size).toBeGreaterThan(0);

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { type DevAgent, startDevAgent } from '../../../launch/dev-agent.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
+import { currentIndex } from '../current-index.ts';
 import { startTestGateway, type TestGateway } from '../gateway-process.ts';
 
 const MAX_IN_FLIGHT = 200;
@@ -138,9 +139,10 @@ describe('resource limits', () => {
   test('watches over the limit get 503 while other requests succeed', async () => {
     const stop = new AbortController();
     const refused = { count: 0 };
+    const index = await currentIndex(agent.url, 'kv/watched');
     const watches = Array.from({ length: 4 * MAX_IN_FLIGHT }, async (_, i) => {
       try {
-        const url = `${gateway.url}/v1/kv/watched-${i}?index=100000&wait=5m`;
+        const url = `${gateway.url}/v1/kv/watched-${i}?index=${index}&wait=5m`;
         const response = await fetch(url, { signal: stop.signal });
         expect([response.status, await response.text()]).toEqual([
           503,

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import type { ClusterLoad } from '../../../shared/model/load.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { currentIndex } from '../current-index.ts';
 
 let cluster: LocalCluster;
 
@@ -60,7 +61,8 @@ test('the operator finds a caller at every entrance, and stops it', async () => 
     (await cluster.call<ClusterLoad>(gateway, 'operator/load')).Tokens.find(
       ({ Accessor }) => Accessor === AccessorID,
     );
-  const watchers = members.map((member) => send(member, 'idle?index=999999'));
+  const index = await currentIndex(gateway.url, 'kv/idle', cluster.token);
+  const watchers = members.map((member) => send(member, `idle?index=${index}`));
   for (const member of members) {
     await eventually(async () => {
       const found = await usage();

@@ -15,11 +15,13 @@ import { realEnv } from '../../../shared/env.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
+import { currentIndex } from '../current-index.ts';
 
 const MIB = 2 ** 20;
 /** The heap cap does not cover buffers, so the tests also bound the peak resident memory. */
 const MAX_RESIDENT_BYTES = 480 * MIB;
-const WATCH = '/v1/catalog/services?index=999999&wait=10m';
+const quietIndex = (cluster) => currentIndex(cluster.servers[0].url, 'session/list', cluster.token);
+const watchOf = async (cluster) => `/v1/session/list?index=${await quietIndex(cluster)}&wait=10m`;
 const NO_BYTES = new Uint8Array(0);
 const padding = (bytes: number) => 'x'.repeat(bytes);
 
@@ -66,13 +68,13 @@ class Load {
     }
   }
 
-  async http2(url: string, sessions: number): Promise<void> {
+  async http2(url: string, path: string, sessions: number): Promise<void> {
     for (let i = 0; i < sessions; i++) {
       const session = connectHttp2(url, { rejectUnauthorized: false, maxSessionMemory: 100 });
       this.#open.push(session.on('error', () => undefined));
       for (let n = 0; n < 100; n++)
         session
-          .request({ ':path': WATCH, 'x-padding': padding(60_000) })
+          .request({ ':path': path, 'x-padding': padding(60_000) })
           .on('response', () => this.refused++)
           .on('error', () => undefined);
       await once(session.request({ ':path': '/v1/status/leader' }), 'response');
@@ -131,14 +133,13 @@ async function expectBounded(
 }
 
 describe.runIf(process.platform === 'linux')('under a memory cap', () => {
-  const head = (bytes: number) => `GET ${WATCH} HTTP/1.1\r\nHost: a\r\nX-Padding: ${padding(bytes)}\r\n`;
-
   test('multiplexed connections share one limit, for large heads and for many small ones', async () => {
     const cluster = await start();
     const [{ url }] = cluster.servers;
+    const watch = await watchOf(cluster);
     const onFour = (count: number, bytes: number) => (load: Load) =>
       Promise.all(
-        [1, 2, 3, 4].map(() => load.wire(url, 'http', count, `GET\n${WATCH}\nX-Padding\n${padding(bytes)}`)),
+        [1, 2, 3, 4].map(() => load.wire(url, 'http', count, `GET\n${watch}\nX-Padding\n${padding(bytes)}`)),
       );
     await expectBounded(cluster, 500, onFour(150, 1e6));
     await expectBounded(cluster, 25_000, onFour(16_000, 1));
@@ -147,14 +148,17 @@ describe.runIf(process.platform === 'linux')('under a memory cap', () => {
   test('so do RPC connections (CVE-2026-87106)', async () => {
     const cluster = await start({ isSecured: false });
     const url = `tcp://${cluster.servers[0].rpcAddress}`;
-    const options = { datacenter: '', token: padding(200_000), minIndex: 999_999, waitMs: 600_000 };
-    const body = Buffer.from(packRequest(requestOf('read', 'KVS.Get', { key: 'a' }, options)));
+    const options = {
+      datacenter: '',
+      token: padding(200_000),
+      minIndex: await quietIndex(cluster),
+      waitMs: 600_000,
+    };
+    const body = Buffer.from(packRequest(requestOf('read', 'Session.List', {}, options)));
     await expectBounded(cluster, 2000, (load) =>
       Promise.all([1, 2, 3].map(() => load.wire(url, 'rpc', 800, '', body))),
     );
-    const streamed = packRequest(
-      requestOf('read', 'KVS.Get', { key: 'a' }, { ...options, token: padding(3e6) }),
-    );
+    const streamed = packRequest(requestOf('read', 'Session.List', {}, { ...options, token: padding(3e6) }));
     await expectBounded(cluster, 30, (load) => load.wire(url, 'rpc', 50, '', streamed));
   });
 
@@ -165,11 +169,13 @@ describe.runIf(process.platform === 'linux')('under a memory cap', () => {
     const cluster = await start(options);
     const [server] = cluster.servers;
     const { url } = cluster.gateways[0] ?? server;
+    const watch = await watchOf(cluster);
+    const head = (bytes: number) => `GET ${watch} HTTP/1.1\r\nHost: a\r\nX-Padding: ${padding(bytes)}\r\n`;
     await expectBounded(cluster, 100, (load) => load.http1(url, 1500, `${head(15_000)}\r\n`));
     await expectBounded(cluster, 80, (load) => load.http1(url, 100, `${head(60_000)}\r\n`.repeat(60)));
     await expectBounded(cluster, 300, (load) => load.http1(url, 800, head(60_000)));
     const http2 = options.hasGateway ? url : `https://127.0.0.1:${server.settings.ports.https}`;
-    await expectBounded(cluster, 500, (load) => load.http2(http2, 10));
+    await expectBounded(cluster, 500, (load) => load.http2(http2, watch, 10));
     expect((cluster.gateways[0] ?? server).process.output()).toMatch(
       /WARN.*refusing requests at the memory limit/,
     );

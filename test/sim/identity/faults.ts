@@ -182,7 +182,7 @@ async function allServersWiped(site: Site, seed: number): Promise<void> {
   );
   let hasNewIndex = false;
   const watch = async (): Promise<void> => {
-    while ((await site.call(gateway, 'catalog/nodes?index=100000&wait=10m')).status !== 200)
+    while ((await site.call(gateway, `catalog/nodes?index=${2 ** 31}&wait=10m`)).status !== 200)
       await site.sleep(1000);
     hasNewIndex = true;
   };
