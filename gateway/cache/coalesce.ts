@@ -49,6 +49,8 @@ export interface Coalescer {
 const MIN_SHARED_WAIT_MS = 30_000;
 /** Watchers with different waits get queries of their own only while less than this share of the capacity is in use. */
 const SPARE_SHARE = 1 / 8;
+/** A larger response takes so long to receive that its callers are better off with requests of their own. */
+const MAX_SHARED_BYTES = 32 * 1024 * 1024;
 
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
@@ -351,7 +353,7 @@ function distribute(
   else {
     const resend = ({ cancel, mayWait, resolve, reject }: Caller) =>
       dispatch({ ...withWait(request, 1), cancel, mayWait }).then(resolve, reject);
-    tryBuffering({ receivedMs: clock.monotonicMs(), ...response }).then(
+    tryBuffering({ receivedMs: clock.monotonicMs(), ...response }, MAX_SHARED_BYTES).then(
       (result) => {
         if (isBuffered(result)) return distribute(result, served, request, dispatch, clock);
         first.resolve(result);

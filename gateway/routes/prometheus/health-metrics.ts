@@ -7,20 +7,14 @@ import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { collect, concatChunks } from '../../../shared/http/body.ts';
+import { concatChunks } from '../../../shared/http/body.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { lacks } from '../../../shared/model/api/support.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import type { NodeInfo } from '../../../shared/model/ui.ts';
 import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
 import { readByName } from '../../cache/read-by-name.ts';
-import {
-  type BufferedResponse,
-  type HeaderList,
-  headerOf,
-  jsonOf,
-  type UpstreamResponse,
-} from '../../http/message.ts';
+import { type BufferedResponse, type HeaderList, headerOf, jsonOf } from '../../http/message.ts';
 import { AGENT_PARTS, callerHeaders, parametersOf } from '../../http/scope.ts';
 import { withoutQuery } from '../../http/target.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
@@ -58,7 +52,6 @@ export interface HealthMetricsOptions {
 
 type Read = (target: string) => Promise<BufferedResponse>;
 
-const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /** Combinations of `meta` and `summary` whose text is kept for one state of the catalog. */
 const MAX_RENDERINGS = 4;
 const SLICE_MS = 5;
@@ -80,7 +73,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const selection = parseSelection(parameters);
     let isStale = false;
     const read: Read = async (target) => {
-      const response = await readWhole(await readAny(target));
+      const response = await readAny(target);
       isStale ||= headerOf(response.headers, 'x-proconsul-stale') !== undefined;
       return response;
     };
@@ -115,18 +108,6 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const body = concatChunks([head, series], head.length + series.length);
     return { status: 200, headers: ['Content-Type', CONTENT_TYPE], body };
   });
-}
-
-/** A large catalog exceeds the size up to which responses are buffered. */
-async function readWhole(response: UpstreamResponse): Promise<BufferedResponse> {
-  const body = await collect(response.body, MAX_RESPONSE_BYTES);
-  if (body instanceof Uint8Array) return { ...response, body };
-  await body.cancel();
-  throw new ConsulError(
-    'too-large',
-    400,
-    'The catalog exceeds 64 MiB. Select services with service=NAME or tag=TAG.',
-  );
 }
 
 /** Caches the text for as long as a view retains the body. */
