@@ -21,8 +21,8 @@ const HIDDEN: readonly string[] = ['Config', 'Definition', 'CreateIndex', 'Modif
 
 /** The evaluation time limit. Legitimate filters stay far below it, even on the largest catalogs. */
 const TIME_LIMIT_MS = 5000;
-/** Four times what a URL holds by default. RPCs and binding rules could carry megabytes. */
-const MAX_EXPRESSION_LENGTH = 256 * 1024;
+/** Twice what a URL holds by default. RPCs and binding rules could carry megabytes. */
+const MAX_EXPRESSION_LENGTH = 128 * 1024;
 /** A few milliseconds at worst. */
 const WORK_PER_STEP = 200_000;
 /** The work of building or visiting an item, and of one comparison. */
@@ -87,7 +87,7 @@ export function compileFilter(schema: Schema, expression: string, selectorPrefix
   if (expression === '') return Object.assign(() => true, { meter });
   try {
     if (expression.length > MAX_EXPRESSION_LENGTH)
-      throw new InvalidExpression('the expression is longer than 256 KiB');
+      throw new InvalidExpression('the expression is longer than 128 KiB');
     const parsed = parseFilter(expression);
     refuseCostlyPatterns(parsed, MAX_PATTERN_COST + expression.length);
     const predicate = compiled(parsed, schema, meter);
