@@ -5,7 +5,6 @@ import { decodeMessage, type ResourceRecord } from '../../../shared/dns/message.
 import { type Name, nameFromText } from '../../../shared/dns/name.ts';
 import { encodeQuery } from '../../../shared/dns/query.ts';
 import { CLASS_IN, TYPE_A, TYPE_AAAA, TYPE_PTR } from '../../../shared/dns/record-types.ts';
-import { sleep } from '../../../shared/env.ts';
 import { parseDurationMs } from '../../../shared/formats/durations.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { formatIp } from '../../../shared/formats/ip.ts';
@@ -40,7 +39,7 @@ export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GR
       wantsRecursion: false,
     });
     socket.send(query, multicastDns.port, multicastDns.address, (error) => error && reject(error));
-    await Promise.race([failed, sleep(clock, timeoutMs)]);
+    await Promise.race([failed, new Promise<void>((done) => clock.setTimer(timeoutMs, done))]);
   } finally {
     socket.close();
   }
