@@ -46,7 +46,11 @@ import {
   placementChanges,
 } from '../../state/catalog/floating-records.ts';
 import { instanceDefinitions } from '../../state/catalog/instance-definitions.ts';
-import { requireInstanceFits, type SizedInstance } from '../../state/catalog/instance-size.ts';
+import {
+  requireInstanceFits,
+  requireShortName,
+  type SizedInstance,
+} from '../../state/catalog/instance-size.ts';
 import { nodeInventory } from '../../state/catalog/node-inventory.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
@@ -136,6 +140,7 @@ export const floatingHandlers = [
         throw badRequest(
           `Agent ${JSON.stringify(args.node.Node)} is not in the servers' floating_hosts: use an agent that is, or a gateway that is restricted to them`,
         );
+      requireShortName(tables, args.node.Node);
       if (args.node.ID !== '') checkNodeId(args.node.ID);
       if (args.parts.length === 0) throw refused('Must provide service');
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);

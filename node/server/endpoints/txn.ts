@@ -47,14 +47,13 @@ export const txnHandlers = [
     (args, context, tables) => {
       const ops = args.ops.map((op) => completed(op, context.datacenter));
       const writes = ops.flatMap((op) =>
-        op.kind === 'service' && ['set', 'cas'].includes(op.verb) ? { ...op, isCas: op.verb === 'cas' } : [],
+        op.kind === 'service' && isSet(op) ? { ...op, isCas: op.verb === 'cas' } : [],
       );
       const checks = ops.flatMap((op) =>
-        op.kind === 'check' && ['set', 'cas'].includes(op.verb)
-          ? { node: op.check.Node, checks: [op.check] }
-          : [],
+        op.kind === 'check' && isSet(op) ? { node: op.check.Node, checks: [op.check] } : [],
       );
-      requireEntriesFit(tables, [...writes, ...checks]);
+      const nodes = ops.flatMap((op) => (op.kind === 'node' && isSet(op) ? { node: op.node.Node } : []));
+      requireEntriesFit(tables, [...nodes, ...writes, ...checks]);
       return transaction({
         ops,
         ...entryAdmission(context, tables, writes),
@@ -67,6 +66,10 @@ export const txnHandlers = [
       (clusterLevel(tables) < 10 ? oversizedOutcome(tables, ops) : undefined),
   ),
 ];
+
+function isSet({ verb }: TxnOp): boolean {
+  return verb === 'set' || verb === 'cas';
+}
 
 function* read(
   tables: Tables,

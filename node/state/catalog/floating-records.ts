@@ -308,8 +308,9 @@ export function placedServices(
   node: string,
   ids: readonly string[],
 ): QueryResult<PlacedService[]> {
-  const value = ids.flatMap((id) => {
-    const record = placedHere(tables, nameKey(node), id);
+  const nodeKey = nameKey(node);
+  const value = [...new Set(ids.map((id) => id.toLowerCase()))].flatMap((id) => {
+    const record = placedHere(tables, nodeKey, id);
     return record === undefined ? [] : [placedService(tables, record)];
   });
   const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 2000 * value.length);

@@ -17,6 +17,8 @@ const MAX_BYTES = 2 * 1024 * 1024;
 const VALUE_BYTES = 24;
 /** The fields that every check has. */
 const CHECK_BYTES = 768;
+/** Four times the longest host name. */
+const MAX_NODE_NAME_LENGTH = 1024;
 
 /**
  * An instance that is already too large may stay so.
@@ -45,7 +47,13 @@ export interface NodeWrite {
   readonly checks?: readonly CheckRegistration[];
 }
 
-/** Checks every instance that these catalog writes change. @throws ConsulError 400 */
+/** The key of each of a node's services and checks begins with its name. @throws ConsulError 400 for a new node */
+export function requireShortName(tables: Tables, node: string): void {
+  if (node.length > MAX_NODE_NAME_LENGTH && tables.nodes.get(nameKey(node)) === undefined)
+    throw badRequest(`A node's name may have at most ${MAX_NODE_NAME_LENGTH} characters`);
+}
+
+/** Checks every node and instance that these catalog writes change. @throws ConsulError 400 */
 export function requireEntriesFit(tables: Tables, writes: readonly NodeWrite[]): void {
   const changes = new Map<string, { service?: ServiceRegistration; checks: CheckRegistration[] }>();
   const changeOf = (node: string, id: string) => {
@@ -55,6 +63,7 @@ export function requireEntriesFit(tables: Tables, writes: readonly NodeWrite[]):
     return change;
   };
   for (const { node, service, checks = [] } of writes) {
+    requireShortName(tables, node);
     // Applying the command refuses a service without an ID.
     if (service?.ID) changeOf(node, service.ID).service = service;
     for (const check of checks) if (check.ServiceID) changeOf(node, check.ServiceID).checks.push(check);

@@ -36,17 +36,23 @@ function isAscii(text: string): boolean {
 export function nameKey(name: string): string {
   // Most names are their own key, and a short one needs no copy.
   if (name.length < MIN_SLICE_LENGTH) return isOwnKey(name) ? name : exactKey(name.toLowerCase());
+  if (name.length > MAX_RECENT_KEY_LENGTH) {
+    if (name !== lastLong.name) lastLong = { name, key: exactKey(name.toLowerCase()) };
+    return lastLong.key;
+  }
   const slot = (name.length * 31 + name.charCodeAt(name.length - 1)) % recentKeys.length;
   const recent = recentKeys[slot];
   if (recent === name) return recent;
   const key = exactKey(name.toLowerCase());
-  if (key === name && key.length <= MAX_RECENT_KEY_LENGTH) recentKeys[slot] = key;
+  if (key === name) recentKeys[slot] = key;
   return key;
 }
 
 /** One command needs the keys of the same few names dozens of times, and each copy takes two native calls. */
 const recentKeys = Array.from({ length: 256 }, () => '');
 const MAX_RECENT_KEY_LENGTH = 256;
+/** A request can hold a name of megabytes, which a loop over the state must not convert each time. */
+let lastLong = { name: '', key: '' };
 
 /** Whether the name is ASCII without capitals or a separator. */
 function isOwnKey(name: string): boolean {
