@@ -255,7 +255,10 @@ export const SETTINGS = struct('', {
     ),
     gossipKeyProblem,
   ),
-  encryptVerifyIncoming: bool('Refuses gossip that is not encrypted.', { default: true }),
+  encryptVerifyIncoming: bool(
+    'Refuses gossip that is not encrypted. `false` also lets servers with default-deny ACLs replicate without a gossip key or TLS.',
+    { self: 'EncryptVerifyIncoming', default: true },
+  ),
   encryptVerifyOutgoing: bool('Encrypts all gossip that is sent.', { default: true }),
   disableKeyringFile: bool('Keeps gossip keys in memory only, so a restart discards keyring changes.', {
     self: 'DisableKeyringFile',

@@ -8,6 +8,7 @@ import type { Connection, Service } from '../../shared/wire/connection.ts';
 import type { Hello } from '../../shared/wire/hello.ts';
 import { outdatedPeerText } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
+import { mustStayAlone, OPEN_PORT_PROBLEM, OPEN_PORT_REMEDY } from '../config/open-rpc-port.ts';
 import { autoEncryptSign, internalKeyringOperation, statusLeader, statusReplica } from '../rpc/endpoints.ts';
 import { PeerRefused, type RpcListenerOptions } from '../rpc/listener.ts';
 import type { PeerCredentials } from '../rpc/network.ts';
@@ -18,7 +19,10 @@ import type { RaftNetwork } from './raft-network.ts';
 import type { ServerMetrics } from './server-metrics.ts';
 
 export interface AdmissionOptions {
-  readonly config: Pick<Config, 'autoEncrypt' | 'datacenter' | 'domain' | 'encryptVerifyIncoming'>;
+  readonly config: Pick<
+    Config,
+    'acl' | 'autoEncrypt' | 'bindAddress' | 'datacenter' | 'domain' | 'encryptVerifyIncoming'
+  >;
   /** Undefined disables authentication. */
   readonly security: RpcSecurity | undefined;
   /** The names of all known datacenters. */
@@ -64,7 +68,9 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
     switch (peer.service) {
       case 'rpc':
         return calls(!isStrict || isNamed(proof, datacenters()) ? 'server' : 'client', address);
-      case 'raft':
+      case 'raft': {
+        const refusal = replicationRefusal(config, security);
+        if (refusal !== undefined) throw new PeerRefused(refusal);
         if (isStrict && !isNamed(proof, [config.datacenter]))
           throw new PeerRefused('Raft connection attempted without a server certificate');
         if (peer.from === undefined || !isServer(peer.from))
@@ -73,10 +79,23 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
           );
         options.metrics?.()?.raftConnections.add();
         return raft.admit(peer, connection);
+      }
       case 'http':
         throw new ConsulError('refused', 500, 'the RPC port does not serve HTTP');
     }
   };
+}
+
+/** @returns why this server may have no Raft peers, with the remedy; undefined if it may */
+export function replicationRefusal(
+  config: AdmissionOptions['config'],
+  security: RpcSecurity | undefined,
+): string | undefined {
+  if (security === undefined) return undefined;
+  const hasCredentials = security.tlsProfile().verifyIncoming || security.gossipKeys().length > 0;
+  return mustStayAlone(config, hasCredentials)
+    ? `this server replicates with no other: ${OPEN_PORT_PROBLEM}. ${OPEN_PORT_REMEDY}`
+    : undefined;
 }
 
 /** @returns the reason if authentication fails, otherwise undefined */

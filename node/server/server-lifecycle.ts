@@ -12,7 +12,7 @@ import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 import { secureNetwork } from '../rpc/secure-network.ts';
 import { serveRpc } from '../rpc/serve.ts';
 import { serverMember } from '../rpc/server-members.ts';
-import { callsFor, createAdmission, NO_SNAPSHOTS, type PeerRole } from './admission.ts';
+import { callsFor, createAdmission, NO_SNAPSHOTS, type PeerRole, replicationRefusal } from './admission.ts';
 import { GracefulLeave } from './graceful-leave.ts';
 import { followLanServers, liveAddress } from './lan-servers.ts';
 import { WanFlood } from './leader/wan-flood.ts';
@@ -98,6 +98,8 @@ export class ServerLifecycle {
 
   async #open(): Promise<void> {
     const { advertiseAddress, bindAddress, cluster, env, lan, log, ports, security } = this.#options;
+    const refusal = replicationRefusal(this.#options, security);
+    if (refusal !== undefined && this.#options.bootstrapExpect > 1) throw new Error(refusal);
     const network = createRaftNetwork({
       cluster,
       env,
@@ -152,6 +154,10 @@ export class ServerLifecycle {
     const services = { server: serve('server'), client: serve('client'), newcomer: serve('newcomer') };
     this.#running = { core, listener, address, services };
     await core.raft.start();
+    if (refusal !== undefined) {
+      if (core.raft.status().peers.some(({ id }) => id !== this.#options.nodeId)) throw new Error(refusal);
+      log.warn(refusal);
+    }
     this.#followMembers();
     if (cluster?.opened(core.raft.hasState()) !== false)
       await this.#bootstrap.start(core.raft, address, () => this.running().core.datacenters.localServers());

@@ -78,8 +78,10 @@ test.each([
   );
 });
 
-async function check(servers: readonly Server[], name?: string, clients = []) {
+async function check(servers: readonly Server[], name?: string, clients = [], self = { body: {} }) {
+  await agent?.close();
   agent = await startFakeAgent({
+    'GET /v1/agent/self': self,
     'GET /v1/operator/autopilot/state': {
       body: { Servers: Object.fromEntries(servers.map(({ version: _, ...each }) => [each.ID, each])) },
     },
@@ -119,5 +121,25 @@ test('names the live agents that the new servers would refuse', async () => {
   expect(await check(servers, 's1', clients)).toEqual([
     1,
     expect.stringContaining('would refuse c1 (0.9.0). Upgrade every member to 0.10.0 first'),
+  ]);
+});
+
+test('reports servers that would not start with default-deny ACLs and an open RPC port', async () => {
+  const servers = three().map((each) => ({ ...each, version: '0.10.0' }));
+  const DebugConfig = { ACLsEnabled: true, ACLDefaultPolicy: 'deny', RPCBindAddr: 'tcp://0.0.0.0:8300' };
+  const withSelf = (changes, name = 's2') =>
+    check(servers, name, [], { body: { Config: { Server: true }, DebugConfig, ...changes } });
+  expect(await withSelf({})).toEqual([1, expect.stringContaining('Set encrypt_verify_incoming = false')]);
+  expect((await withSelf({}, '-unverified-peers'))[0]).toBe(0);
+  for (const safe of [
+    { Stats: { serf_lan: { encrypted: 'true' } } },
+    { DebugConfig: { ...DebugConfig, TLS: { InternalRPC: { VerifyIncoming: true } } } },
+    { DebugConfig: { ...DebugConfig, RPCBindAddr: 'tcp://127.0.0.1:8300' } },
+    { DebugConfig: { ...DebugConfig, ACLDefaultPolicy: 'allow' } },
+  ])
+    expect(await withSelf(safe)).toEqual([0, 's2 may be stopped now\n']);
+  expect(await check(servers, 's2', [], { status: 403, body: 'Permission denied' })).toEqual([
+    0,
+    expect.stringContaining('Could not check'),
   ]);
 });

@@ -12,6 +12,12 @@ import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { checkFileDefinitions } from '../../agent/local/file-definitions.ts';
 import { checkCertificate, probeServer } from '../../agent/offline/server-probe.ts';
 import { createAgentTokens } from '../../agent/token-file.ts';
+import {
+  OPEN_PORT_PROBLEM,
+  OPEN_PORT_REMEDY,
+  type ReportedSecurity,
+  reportsOpenPort,
+} from '../../config/open-rpc-port.ts';
 import { liveMigration } from '../move-prefix.ts';
 import { runCommand, step } from '../move-step.ts';
 import { ALIVE } from '../plans/placeholder-node.ts';
@@ -69,7 +75,17 @@ export async function checkMachine(move: Move, origin: Origin | undefined): Prom
   const machine = await step(move, 'the agent, a cluster or systemd does not respond', (signal) =>
     survey(move, origin, signal),
   );
-  const checks = { configuration, registrations, files, tokens, certificates, gossip, sessions, proxies };
+  const checks = {
+    configuration,
+    registrations,
+    files,
+    tokens,
+    certificates,
+    gossip,
+    servers,
+    sessions,
+    proxies,
+  };
   const obstacles = await Promise.all(
     Object.entries({ ...checks, importer }).map(async ([name, check]) => {
       const found = await step(move, 'no response', () => check(machine)).catch((error: unknown) => [
@@ -349,6 +365,18 @@ async function gossip({ handover: { config }, to }: Machine): Promise<string[]> 
   const pools = await to.cluster.get<KeyringEntry[]>('/v1/operator/keyring', { 'local-only': true });
   const isKnown = pools.some(({ Keys, WAN }) => !WAN && Object.hasOwn(Keys ?? {}, config.encrypt));
   return isKnown ? [] : ["`encrypt` in the -join file is not one of the new cluster's keys"];
+}
+
+/** Such servers do not replicate, or stop at their next upgrade. One alone works. */
+async function servers({ force, to }: Machine): Promise<string[]> {
+  if (force || to.name === 'Consul') return [];
+  if (!reportsOpenPort(await to.cluster.get<ReportedSecurity>('/v1/agent/self'))) return [];
+  const live = (await membersOf(to.cluster)).filter(
+    ({ Status, Tags }) => Status === ALIVE && Tags.role === 'consul',
+  );
+  return live.length > 1
+    ? [`the new servers cannot replicate: ${OPEN_PORT_PROBLEM}. ${OPEN_PORT_REMEDY}`]
+    : [];
 }
 
 async function sessions({ force, from, self }: Machine): Promise<string[]> {

@@ -9,6 +9,7 @@ import { quorumOf } from '../../raft/core/configuration.ts';
 import { duplicateIdText } from '../../raft/driver/errors.ts';
 import type { MembershipChange, NodeId, RaftPeer } from '../../raft/types.ts';
 import { memberOfPeer, type ServerMember } from '../../rpc/server-members.ts';
+import { replicationRefusal } from '../admission.ts';
 import { LevelGate, levelRaised } from '../level-gate.ts';
 import type { LeaderContext } from './leader-context.ts';
 
@@ -102,9 +103,10 @@ export class RaftMembership {
       throw refused(duplicateIdText(id, original.address, address));
   }
 
-  #refuses({ id, protocolLevel }: ServerMember): boolean {
-    const refusal = this.#levels.refusalOf(id, protocolLevel);
-    if (refusal !== undefined) this.#options.log.error(refusal);
+  #refuses({ id, name, protocolLevel }: ServerMember): boolean {
+    const refusal =
+      replicationRefusal(this.#options, this.#options.security) ?? this.#levels.refusalOf(id, protocolLevel);
+    if (refusal !== undefined) this.#options.log.error(refusal, { server: name });
     return refusal !== undefined;
   }
 

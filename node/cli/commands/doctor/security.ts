@@ -20,7 +20,7 @@ export const SCRIPTS_FOR_EVERYBODY: FindingKind = {
 export const OPEN_SERVERS: FindingKind = {
   name: 'open-servers',
   severity: 'problem',
-  when: "A server's RPC port is exposed to the network without authentication.",
+  when: "A server's RPC port is exposed to the network without authentication. With default-deny ACLs, the server then admits no other, unless `encrypt_verify_incoming` is false.",
   remedy: 'Set `encrypt`, or `tls.internal_rpc.verify_incoming` with certificates.',
   find: perAgent(({ self: { Config, DebugConfig, Stats } }) => {
     const { RPCBindAddr, TLS } = DebugConfig;
