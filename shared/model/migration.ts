@@ -113,5 +113,8 @@ export function homeOf(homes: readonly KeyHome[], key: string): KeyHome {
   return found;
 }
 
+/** Prefixes the ledger's entries for moved locks that a program in Consul holds. From level 10, servers do not grant them. */
+export const HELD_IN_CONSUL = 'held/';
+
 /** The only ledger entry that a finished migration leaves. */
 export const FINISHED = 'source/finished';

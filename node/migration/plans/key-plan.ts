@@ -8,7 +8,13 @@
 import { createHash } from 'node:crypto';
 import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../shared/catalog/lock-flags.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
-import { type Home, homeOf, type KeyHome, type LedgerEntry } from '../../../shared/model/migration.ts';
+import {
+  HELD_IN_CONSUL,
+  type Home,
+  homeOf,
+  type KeyHome,
+  type LedgerEntry,
+} from '../../../shared/model/migration.ts';
 import type { Ledger } from '../ledger.ts';
 
 export type Content = Pick<KvEntry, 'Flags' | 'Value'>;
@@ -54,10 +60,12 @@ export function planKeys({ guards, homes, old, overwrite, present }: KeyFacts, l
   const plan: KeyPlan = { toNew: [], toOld: [], records: [], problems: [] };
   const [olds, news] = [byKey(old), byKey(present)];
   const locks = new Set(ledger.namesUnder('locks/'));
-  for (const key of new Set([...olds.keys(), ...news.keys(), ...ledger.namesUnder('keys/'), ...locks])) {
+  const heldInConsul = new Set(ledger.namesUnder(HELD_IN_CONSUL));
+  const recorded = [...ledger.namesUnder('keys/'), ...locks, ...heldInConsul];
+  for (const key of new Set([...olds.keys(), ...news.keys(), ...recorded])) {
     const { Home: home } = homeOf(homes, key);
     const [stored, here] = [olds.get(key), news.get(key)];
-    const isUsedAsLock = isLock(stored) || isLock(here);
+    const isUsedAsLock = isLock(stored) || isLock(here) || heldInConsul.has(key);
     if (isUsedAsLock && !locks.has(key) && locks.size < MAX_KNOWN_LOCKS) {
       locks.add(key);
       plan.records.push({ Name: `locks/${key}`, Value: 'known' });
@@ -65,6 +73,7 @@ export function planKeys({ guards, homes, old, overwrite, present }: KeyFacts, l
     const holder = stored?.Session && !guards.has(stored.Session) ? stored.Session : undefined;
     if (holder !== undefined && home !== 'consul') {
       plan.problems.push({ key, text: `the lock is held in Consul by session ${holder}` });
+      if (isLock(stored)) plan.records.push({ Name: HELD_IN_CONSUL + key, Value: holder });
       continue;
     }
     const there = stored && unguarded(stored);
@@ -86,6 +95,9 @@ export function planKeys({ guards, homes, old, overwrite, present }: KeyFacts, l
     const content = records !== undefined && !isOldHome ? here : there;
     const wanted = isGuarded ? guarded(content) : content;
     const isHeld = Boolean(stored?.Session) && holder === undefined;
+    // Having no holder is not enough: that also describes a lock delay, and the gap between two holders.
+    if (heldInConsul.has(key) && (isHeld || home === 'consul'))
+      plan.records.push({ Name: HELD_IN_CONSUL + key, Value: '' });
     const guard = isGuarded === isHeld ? undefined : isGuarded ? 'lock' : 'unlock';
     if (guard !== undefined || digestOf(wanted) !== digestOf(stored))
       plan.toOld.push({ key, present: stored, wanted, guard, records: isOldHome ? undefined : records });

@@ -40,6 +40,17 @@ describe('keys', () => {
     expect(keys('proconsul', [entry('a')], [entry('b')], undefined, true).toOld).toEqual([]);
   });
 
+  test('a moved lock counts as held in Consul until the guard has it', () => {
+    const held = (Session) => [entry(null, 1, { Flags: LOCK_FLAGS, Session })];
+    const marks = (old, ledger?) =>
+      keys('proconsul', old, [], ledger).records.filter(({ Name }) => Name === 'held/k');
+    const ledger = new Ledger(marks(held('s')));
+    expect(ledger.get('held/k')).toBe('s');
+    expect(marks([], ledger)).toEqual([]);
+    expect(keys('proconsul', [], [], ledger).toOld).toMatchObject([{ guard: 'lock' }]);
+    expect(marks(held('guard'), ledger)).toEqual([{ Name: 'held/k', Value: '' }]);
+  });
+
   test('a lock whose key was deleted is guarded, and the guard leaves no key behind', () => {
     const ledger = new Ledger(
       keys('consul', [entry(null, 1, { Flags: LOCK_FLAGS, Session: 's' })], []).records,

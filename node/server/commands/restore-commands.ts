@@ -1,7 +1,9 @@
 /** The log commands that restore a user's snapshot. */
 
 import type { Steps } from '../../lib/steps.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import { record } from '../../state/history/history.ts';
+import { keepHomes } from '../../state/kv/key-homes.ts';
 import type { Restored } from '../../state/snapshots/restore.ts';
 import { carryInitialTokens } from './carried-tokens.ts';
 import { type Stamp, storeCommand } from './commands.ts';
@@ -27,6 +29,7 @@ export const restorePiece = storeCommand(
 /**
  * Replaces the state. `snapshotIndex` comes from the archive's metadata.
  * From level 8, the leader adds the secrets of its configured initial tokens, and `isExact` on request.
+ * From level 10, a migration's homes outlast it.
  */
 export const finishRestore = storeCommand(
   'restore-finish',
@@ -53,6 +56,7 @@ export const finishRestore = storeCommand(
     store.change(index, fields.nowMs ?? 0, (change) => {
       record(change, 'config', 'changed', { Key: 'snapshot', Detail: 'restored' });
       carryInitialTokens(change, replaced, fields.initialSecrets ?? []);
+      if (clusterLevel(replaced) >= 10) keepHomes(replaced, change.tables);
     });
     return restored;
   },

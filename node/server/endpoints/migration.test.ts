@@ -1,6 +1,8 @@
+import { deflateRawSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { FINISHED } from '../../../shared/model/migration.ts';
 import * as rpc from '../../rpc/endpoints.ts';
+import { beginRestore, finishRestore, restorePiece } from '../commands/restore-commands.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
 import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
 
@@ -79,4 +81,40 @@ test('the holders of the service consul give the state of the migration, and fol
   });
   update({ End: 'finish', Ledger: [{ Name: FINISHED, Value: 'true' }] });
   expect(read(harness).value.Migration).toBe('finished');
+});
+
+test('a moved lock is not granted while a program in Consul holds it, except to its present holder', () => {
+  const { harness, session, update } = mirroring();
+  const lock = (key) => harness.write(rpc.kvApply, kvWrite('lock', key, '', { session }));
+  const mark = (Value) =>
+    update({ Ledger: ['moved/a', 'moved/b'].map((key) => ({ Name: `held/${key}`, Value })) });
+  expect(lock('moved/a')).toBe(true);
+  mark('other');
+  expect([lock('moved/a'), lock('moved/b'), lock('moved/c')]).toEqual([true, false, true]);
+  const ops = [{ kind: 'kv', verb: 'lock', key: 'moved/b', value: null, flags: 0, index: '0', session }];
+  expect(harness.write(rpc.txnApply, { ops }).Errors).toHaveLength(1);
+  mark('');
+  expect(lock('moved/b')).toBe(true);
+});
+
+async function restore(harness, source) {
+  harness.apply(beginRestore({ id: 'r' }));
+  harness.apply(restorePiece({ id: 'r', sequence: 0, bytes: deflateRawSync(await source.snapshot()) }));
+  harness.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: source.index }));
+}
+
+test('a snapshot from before the migration keeps the homes, but neither the ledger nor the importer', async () => {
+  const { harness, update } = mirroring();
+  update({ Ledger: [{ Name: 'keys/moved/a', Value: 'x' }] });
+  await restore(harness, new Harness().raiseLevel());
+  expect(harness.refusal(rpc.kvApply, kvWrite('set', 'a'))).toContain('still Consul');
+  expect(harness.write(rpc.kvApply, kvWrite('set', 'moved/a'))).toBe(true);
+  expect(harness.value(rpc.migrationLedger, {})).toEqual([]);
+  expect(update({ IfImporter: 'first' })).toBe('superseded');
+});
+
+test("a cluster without homes takes the snapshot's", async () => {
+  const empty = new Harness().raiseLevel();
+  await restore(empty, mirroring().harness);
+  expect(empty.refusal(rpc.kvApply, kvWrite('set', 'a'))).toContain('still Consul');
 });

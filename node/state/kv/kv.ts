@@ -16,7 +16,7 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureKey, captureTree } from '../undo/capture.ts';
 import { undoState } from '../undo/revisions.ts';
-import { requireHome, requireHomeOfTree } from './key-homes.ts';
+import { isHeldInConsul, requireHome, requireHomeOfTree } from './key-homes.ts';
 import { overlapping, retainTree, retainValue } from './kv-versions.ts';
 
 /** The caller-supplied fields of a write. The lock holder and indexes come from the state. */
@@ -62,6 +62,7 @@ export function lockKey(change: Change, write: KvWrite, session: string): boolea
   const holder = tables.sessions.get(session.toLowerCase());
   if (holder === undefined) throw new Refusal(`invalid session ${JSON.stringify(session)}`);
   const existing = tables.kv.get(key);
+  if (existing?.session !== holder.ID && isHeldInConsul(tables, write.key)) return false;
   if (existing === undefined) {
     put(change, key, existing, write, holder.ID, 1);
     return true;
