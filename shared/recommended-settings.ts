@@ -39,8 +39,7 @@ export const RECOMMENDED = {
     on: 'server',
     // Smaller clusters grow to three, as the Helm chart's does.
     value: ({ servers }) => Math.max(3, servers),
-    effect: 'A crashed server keeps its vote until it is replaced. Use the number of servers, and at least 3',
-    warning: 'min-quorum',
+    effect: 'With more than three servers, a crashed one keeps its vote until it is replaced. Use the number of servers',
   },
   'snapshot_agent.default_storage.enabled': {
     on: 'server',

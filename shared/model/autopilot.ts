@@ -26,7 +26,7 @@ const settings = <Time extends Schema>(time: (doc: string, notes?: Annotations) 
     min: 0,
     default: 250,
   }),
-  MinQuorum: int('Dead-server cleanup never reduces the cluster below this size.'),
+  MinQuorum: int('Dead-server cleanup never reduces the cluster below this size, or below three voters.'),
   ServerStabilizationTime: time('How long a new server must be healthy before it becomes a voter.', {
     default: 10e9,
   }),

@@ -21,6 +21,7 @@ import {
 import { type ServerMember, serverMember } from '../../rpc/server-members.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
+import { minVoters } from './dead-servers.ts';
 import type { DrainResult, Failover } from './floating/failover.ts';
 import type { LeaderContext } from './leader-context.ts';
 
@@ -97,10 +98,10 @@ export class CatalogReconciler {
     }
   }
 
-  /** Gossip forgets a failed server after days, or when the others restart. That must not undercut `min_quorum`. */
+  /** Gossip forgets a failed server after days, or when the others restart. That must not undercut `minVoters`. */
   #isNeededVoter(id: string | undefined): boolean {
     const voters = this.#options.raft.status().peers.filter(({ isVoter }) => isVoter);
-    return voters.length <= this.#options.settings().MinQuorum && voters.some((voter) => voter.id === id);
+    return voters.length <= minVoters(this.#options.settings()) && voters.some((voter) => voter.id === id);
   }
 
   async #alive(member: GossipMember): Promise<void> {

@@ -5,6 +5,7 @@
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { logRetried } from '../../../shared/failure-log.ts';
+import type { AutopilotSettings } from '../../../shared/model/autopilot.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { serverMember } from '../../rpc/server-members.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -54,7 +55,7 @@ export class DeadServers {
     for (const name of failedOthers) await this.#forceLeave(name);
     const removals = failedVoters.length + stale.length;
     if (removals === 0) return;
-    const refusal = removalRefusal(this.#voters().length, removals, settings().MinQuorum);
+    const refusal = removalRefusal(this.#voters().length, removals, minVoters(settings()));
     if (refusal !== undefined) {
       log.debug('Failed to remove dead servers', { error: refusal });
       return;
@@ -100,6 +101,11 @@ export class DeadServers {
   #voters(): readonly RaftPeer[] {
     return this.#parts.raft.status().peers.filter((peer) => peer.isVoter);
   }
+}
+
+/** Nothing is removed automatically below this. Two voters tolerate no failure, and the third could not restore their quorum. */
+export function minVoters({ MinQuorum }: AutopilotSettings): number {
+  return Math.max(3, MinQuorum);
 }
 
 /**

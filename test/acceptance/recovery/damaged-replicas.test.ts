@@ -207,8 +207,5 @@ describe.skipIf(program === undefined)('a secured cluster', () => {
     await follower.process.exited;
     cluster.agents.splice(cluster.agents.indexOf(follower), 1);
     await eventuallyHolds(async () => expect(await cluster.call(leader, 'status/peers')).toHaveLength(2));
-    expect((await cluster.cli(leader, ['doctor'])).output).not.toContain('min-quorum');
-    await cluster.cli(leader, ['operator', 'autopilot', 'set-config', '-min-quorum=0']);
-    expect((await cluster.cli(leader, ['doctor'])).output).toContain('Warning: min-quorum');
   });
 });

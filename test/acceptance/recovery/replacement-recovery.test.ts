@@ -19,8 +19,6 @@ describe('one of three servers is permanently lost', () => {
     cluster = new LocalCluster();
     [one, two, lost] = await startThree(cluster, ['-log-level=DEBUG']);
     await ledger.write(one, 20);
-    const set = await cli(one, 'operator', 'autopilot', 'set-config', '-min-quorum=3');
-    expect(set).toMatchObject({ code: 0, stdout: 'Configuration updated!\n' });
     await lost.crash();
     // A replacement with the same name starts immediately and must wait for the name to be released.
     successor = await addServer(cluster, lost.name, '127.0.0.21', 'disk3-new');
@@ -28,7 +26,7 @@ describe('one of three servers is permanently lost', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('autopilot keeps the dead server while removal would violate min-quorum', async () => {
+  test('autopilot keeps the dead server while removal would leave two voters', async () => {
     const refusal = 'removing 1/3 servers would leave less then minimal allowed quorum of 3 servers';
     // Either server may be the leader.
     const isRefused = () => [one, two].some(({ process }) => process.output().includes(refusal));
@@ -36,8 +34,8 @@ describe('one of three servers is permanently lost', () => {
     expect((await peersOf(one))?.map((peer) => peer.Voter)).toEqual([true, true, true]);
   });
 
-  test('autopilot removes it once min-quorum allows', async () => {
-    await cli(one, 'operator', 'autopilot', 'set-config', '-min-quorum=0');
+  test('force-leave removes it', async () => {
+    await cli(one, 'force-leave', lost.name);
     await eventually(async () => {
       const addresses = (await peersOf(one))?.map((peer) => peer.Address);
       return addresses !== undefined && !addresses.includes(lost.rpcAddress);

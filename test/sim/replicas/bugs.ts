@@ -88,7 +88,7 @@ export const BUGS: readonly ReplicaBug[] = [
   ]),
   bug('min-quorum-ignored', 'two-crashes', /elect no leader/, [
     'server/leader/dead-servers',
-    'settings().MinQuorum',
+    'minVoters(settings())',
     '0',
   ]),
 ];

@@ -42,8 +42,6 @@ export async function runMistakes(
   let current = 'start';
   const scenario = async (cluster: SecuredCluster): Promise<void> => {
     const world = new ReplicaWorld(cluster, random);
-    const settings = await cluster.ok<object>('GET', 'operator/autopilot/configuration');
-    await cluster.ok('PUT', 'operator/autopilot/configuration', { body: { ...settings, MinQuorum: 3 } });
     for (const [name, make] of plan) {
       await world.write(1 + randomInt(random, 5));
       if (random.next() < 0.2) await cluster.restore(await cluster.save());

@@ -42,7 +42,6 @@ import {
 } from './security.ts';
 import {
   EVEN_SERVERS,
-  MIN_QUORUM,
   MIN_QUORUM_TOO_HIGH,
   NO_LEADER,
   NO_SERVERS,
@@ -120,7 +119,6 @@ const ALL: readonly FindingKind[] = [
   NO_OUTAGE_DISCOVERY,
   NO_UNDO,
   NO_TTL_RESUMPTION,
-  MIN_QUORUM,
   MIN_QUORUM_TOO_HIGH,
 ];
 

@@ -1,6 +1,5 @@
 /** The findings about the quorum and the replicas. */
 
-import { RECOMMENDED, TYPICAL } from '../../../../shared/recommended-settings.ts';
 import { isExpiryError } from './certificates.ts';
 import { ALIVE, FAILED, gauge } from './facts.ts';
 import { type FindingKind, perAgent } from './finding.ts';
@@ -98,19 +97,6 @@ export const EVEN_SERVERS: FindingKind = {
       ? [`${voters} voters tolerate no more failures than ${voters - 1}`]
       : [];
   },
-};
-
-const LEAST_QUORUM = RECOMMENDED['autopilot.min_quorum'].value(TYPICAL);
-
-export const MIN_QUORUM: FindingKind = {
-  name: 'min-quorum',
-  severity: 'warning',
-  when: 'Autopilot may reduce the cluster to two voters. After a second crash, the removed server then cannot restore the quorum.',
-  remedy: `Run \`proconsul operator autopilot set-config -min-quorum=${LEAST_QUORUM}\`, or with your number of servers.`,
-  find: ({ autopilot, cleanup }) =>
-    cleanup?.CleanupDeadServers && cleanup.MinQuorum < LEAST_QUORUM && (autopilot?.Voters?.length ?? 0) > 1
-      ? [`a crashed server loses its vote, because \`min_quorum\` is ${cleanup.MinQuorum}`]
-      : [],
 };
 
 export const MIN_QUORUM_TOO_HIGH: FindingKind = {
