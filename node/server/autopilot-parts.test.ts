@@ -98,8 +98,15 @@ describe('DeadServers', () => {
     deadServers.start();
   });
 
-  test('a failed voter leaves within ten seconds', async () => {
+  test('three voters stay, whatever MinQuorum is', async () => {
     startServers(3);
+    lan.setStatus('n2', 'failed');
+    await env.clock.advanceAsync(60_000);
+    expect([settings.MinQuorum, removed]).toEqual([0, []]);
+  });
+
+  test('a failed voter leaves within ten seconds', async () => {
+    startServers(4);
     lan.setStatus('n2', 'failed');
     await env.clock.advanceAsync(10_000);
     expect(removed).toEqual(['n2']);
@@ -109,15 +116,14 @@ describe('DeadServers', () => {
   });
 
   test('never removes a majority, not even one server at a time', async () => {
-    startServers(3);
-    lan.setStatus('n2', 'failed');
-    lan.setStatus('n3', 'failed');
+    startServers(6);
+    for (const name of ['n2', 'n3', 'n4']) lan.setStatus(name, 'failed');
     await env.clock.advanceAsync(60_000);
     expect(removed).toEqual([]);
-    expect(lines[0]).toContain('denied, because removing the majority of servers 2/3 is not safe');
+    expect(lines[0]).toContain('denied, because removing the majority of servers 3/6 is not safe');
     lan.setStatus('n3', 'alive');
     await env.clock.advanceAsync(10_000);
-    expect(removed).toEqual(['n2']);
+    expect(removed).toEqual(['n2', 'n4']);
   });
 
   test('respects MinQuorum and does nothing when disabled', async () => {
@@ -142,7 +148,7 @@ describe('DeadServers', () => {
   });
 
   test('removes a peer unknown to gossip only if Raft has lost contact too', async () => {
-    startServers(3);
+    startServers(4);
     lan.reap('n3');
     await env.clock.advanceAsync(10_000);
     expect(removed).toEqual([]);
@@ -152,7 +158,7 @@ describe('DeadServers', () => {
   });
 
   test('stops when leadership is lost', async () => {
-    startServers(3);
+    startServers(4);
     lan.setStatus('n2', 'failed');
     deadServers.stop();
     await env.clock.advanceAsync(60_000);
@@ -161,7 +167,7 @@ describe('DeadServers', () => {
   });
 
   test('logs and retries a failure', async () => {
-    startServers(3);
+    startServers(4);
     lan.setStatus('n2', 'failed');
     let failures = 1;
     const forceLeave = async (name: string) => {
