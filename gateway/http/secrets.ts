@@ -2,12 +2,10 @@
 
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js';
+import { maskedPath } from '../../shared/http/secret-paths.ts';
 import { decodeField } from './target.ts';
 
 const HIDDEN = '<hidden>';
-
-/** Endpoints of the legacy ACL system, which have a token in the path. */
-const SECRET_IN_PATH = /^(\/v1\/acl\/(?:create|update|destroy|info|clone|list)\/)[^?]+/;
 
 /** Query parameters that hold a secret, matched after decoding. */
 const SECRET_KEYS: ReadonlySet<string> = new Set(['token', 'secret', 'secretid']);
@@ -19,10 +17,6 @@ export function maskedTarget(target: string): string {
   if (target.endsWith('/oidc/callback', at)) return `${maskedPath(target.slice(0, at))}?${HIDDEN}`;
   const pairs = target.slice(at + 1).split('&');
   return `${maskedPath(target.slice(0, at))}?${pairs.map(maskedPair).join('&')}`;
-}
-
-export function maskedPath(path: string): string {
-  return path.startsWith('/v1/acl/') ? path.replace(SECRET_IN_PATH, `$1${HIDDEN}`) : path;
 }
 
 function maskedPair(pair: string): string {

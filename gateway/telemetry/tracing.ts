@@ -1,11 +1,11 @@
 /** OpenTelemetry spans for requests and upstream attempts. They are no-ops unless an SDK is registered. */
 
 import { context, propagation, type Span, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { maskedPath } from '../../shared/http/secret-paths.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { operationFinder } from '../http/find-operation.ts';
 import { type HeaderList, withoutHeaders } from '../http/message.ts';
 import { GATEWAY_OPERATIONS } from '../http/operations.ts';
-import { maskedPath } from '../http/secrets.ts';
 import { splitTarget } from '../http/target.ts';
 import type { Attempt } from '../upstream/attempt.ts';
 import type { Layer } from '../upstream/request.ts';

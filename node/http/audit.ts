@@ -19,6 +19,8 @@ export function beginAudit(
   const auth = authOf(request);
   return async (status) => {
     const created = new Date(clock.nowMs()).toISOString();
+    // Only an accessor ID succeeds there, and the log must show which token has changed.
+    const hasAccessor = status === 200 && request.path.startsWith('/v1/acl/token/');
     const event = {
       created_at: created,
       event_type: 'audit',
@@ -29,7 +31,7 @@ export function beginAudit(
         auth: await auth,
         request: {
           operation: request.method,
-          endpoint: maskedUrl(incoming.url ?? ''),
+          endpoint: maskedUrl(incoming.url ?? '', hasAccessor ? (path) => path : undefined),
           remote_addr: peerOf(incoming),
           // Set by gateways and proxies. Only the last address was observed by the direct peer.
           forwarded_for: request.header('x-forwarded-for'),

@@ -4,17 +4,16 @@ import { type ConsulError, toConsulError } from '../../shared/errors.ts';
 import { isTransient } from '../../shared/failure-log.ts';
 import { formatDurationMs } from '../../shared/formats/durations.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
+import { maskedError, maskedPath } from '../../shared/http/secret-paths.ts';
 import type { Logger, LogLevel } from '../../shared/log.ts';
 import { isUpgradeRequired } from '../rpc/call-level.ts';
 import type { Incoming } from './message.ts';
 import { maskTokens } from './query-string.ts';
 
-/** Endpoints that have a secret in the path. */
-const SECRET_IN_PATH = /^(\/v1\/acl\/(?:create|update|destroy|info|clone|list)\/)[^?]+/;
-
-export function maskedUrl(url: string): string {
+/** @param maskPath replaceable for a path that is known to hold no secret */
+export function maskedUrl(url: string, maskPath = maskedPath): string {
   const queryStart = url.indexOf('?');
-  const path = (queryStart === -1 ? url : url.slice(0, queryStart)).replace(SECRET_IN_PATH, '$1<hidden>');
+  const path = maskPath(queryStart === -1 ? url : url.slice(0, queryStart));
   return queryStart === -1 ? path : `${path}?${maskTokens(url.slice(queryStart + 1))}`;
 }
 
@@ -38,7 +37,7 @@ export function logFailed(
     method: incoming.method,
     url: maskedUrl(incoming.url ?? ''),
     from: peerOf(incoming),
-    error: error.message,
+    error: maskedError(error.message, incoming.url ?? ''),
   });
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { maskedError } from '../../shared/http/secret-paths.ts';
 import { maskTokens, QueryString, QuerySyntaxError } from './query-string.ts';
 import { maskedUrl } from './request-log.ts';
 import { cleanPath, escapePath, parseTarget } from './url-path.ts';
@@ -69,6 +70,10 @@ describe('QueryString', () => {
 test('tokens do not reach the log', () => {
   expect(maskTokens('a=1&token=secret&t%6Fken=x&token')).toBe('a=1&token=<hidden>&t%6Fken=<hidden>&token');
   expect(maskedUrl('/v1/acl/info/secret?dc=x')).toBe('/v1/acl/info/<hidden>?dc=x');
+  expect(maskedUrl('/v1/acl/token/secret')).toBe('/v1/acl/token/<hidden>');
+  expect(maskedError('Cannot find token "secret"', '/v1/acl/token/secret?dc=x')).toBe(
+    'Cannot find token "<hidden>"',
+  );
   expect(maskedUrl('/v1/kv/a')).toBe('/v1/kv/a');
 });
 
