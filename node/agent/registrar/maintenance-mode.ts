@@ -98,9 +98,9 @@ export class MaintenanceMode {
     const id = isOwn && forMs !== undefined ? parseRequestId(caller.requestId ?? '') : undefined;
     const request = id && `${id.session} ${id.sequence} ${forMs} ${check.CheckID}`;
     if (request === undefined) return addCheck(caller, timed, forMs);
-    // A retry must not postpone the end, even while the first attempt still waits for the servers.
+    // A retry must not postpone the end or restart ended maintenance, even while the first attempt still waits for the servers.
     const nowMs = env.clock.monotonicMs();
-    if (before !== undefined && nowMs - (this.#applied.get(request) ?? -Infinity) < REMEMBERED_MS) return;
+    if (nowMs - (this.#applied.get(request) ?? -Infinity) < REMEMBERED_MS) return;
     this.#applied.set(request, nowMs);
     await addCheck(caller, timed, forMs).catch((error: unknown) => {
       this.#applied.delete(request);

@@ -119,6 +119,8 @@ describe.each([
       await cluster.sleep(10_000);
       for (const sequence of [2, 1]) expect((await send(sequence)).status).toBe(200);
       await expectEnd(cluster, endMs);
+      expect((await send(2)).status).toBe(200);
+      expect(JSON.stringify(await cluster.ok('GET', 'agent/checks'))).not.toContain('_maintenance');
     }));
 
   test('refuses a bad duration, and stays as it was', () =>
