@@ -187,7 +187,10 @@ export const SNAPSHOT_AGENT = struct(
         durationMs('Interval between scheduled snapshots.', { default: HOUR_MS }),
         (given, key) => given < 1000 && `${key} must be at least 1s`,
       ),
-      retain: int('Number of snapshots to retain. 0 retains all.', { default: 30, min: 0 }),
+      retain: int(
+        'Number of snapshots to retain. Further ones stay until they are this many intervals old. 0 retains all.',
+        { default: 30, min: 0 },
+      ),
       localScratchPath: text('Directory for staging a snapshot before upload. Defaults to `data_dir`.'),
       ...unused('the leader takes scheduled snapshots; there is no separate snapshot agent', {
         deregisterAfter: text('', { default: '72h' }),

@@ -154,3 +154,19 @@ test("a bucket's backups of another or an unknown cluster stay, and delay none o
   await env.clock.advanceAsync(3.5 * HOUR_MS);
   expect([attempts, kept]).toEqual([4, [...saved.slice(0, 2), ...others]]);
 });
+
+test("a copy of the cluster that saves to the same place does not displace the original's backups", async () => {
+  duty(3);
+  await env.clock.advanceAsync(2.5 * HOUR_MS);
+  const original = [...saved];
+  const store = await inventory.destination.open();
+  const copy = new BackupInventory(inventory.destination, env.clock, silentLogger, () => CLUSTER);
+  for (let i = 0; i < 3; i++) {
+    await env.clock.advanceAsync(1000);
+    await copy.refresh(store);
+    await copy.save(store, undefined);
+    await copy.prune(store, 3, HOUR_MS);
+  }
+  expect(original).toHaveLength(3);
+  expect(kept).toEqual(expect.arrayContaining(original));
+});

@@ -60,7 +60,7 @@ export class ScheduledSnapshots {
       destination.failures = 0;
       saved();
       log.info('saved snapshot', { name });
-      await inventory.prune(store, retain);
+      await inventory.prune(store, retain, intervalMs);
       return maxPauseMs;
     } catch (error) {
       if (this.#stopped.signal.aborted) return 0;

@@ -97,14 +97,17 @@ export class BackupInventory {
    * Deletes the oldest backups beyond the count or the destination's size, but never the newest that loaded.
    *
    * @param retain 0 for any number
+   * @param intervalMs a backup within `retain` intervals exceeds the count only because a copy of the cluster saves here too
    */
-  prune(store: SnapshotStore, retain: number): Promise<void> {
+  prune(store: SnapshotStore, retain: number, intervalMs: number): Promise<void> {
     return this.#inTurn(async () => {
       const { maxBytes } = this.destination;
       let bytes = 0;
       for (const [i, backup] of this.#backups.filter((each) => !this.#isForeign(each)).entries()) {
         if (maxBytes !== undefined) bytes += (await store.files?.stat(backup.name))?.bytes ?? 0;
-        const isSurplus = (retain > 0 && i >= retain) || bytes > (maxBytes ?? 0);
+        const ageMs = this.#clock.monotonicMs() - (backup.takenMs ?? Number.NEGATIVE_INFINITY);
+        const isSurplus =
+          (retain > 0 && i >= retain && ageMs >= retain * intervalMs) || bytes > (maxBytes ?? 0);
         if (!isSurplus || backup === this.#newest) continue;
         if (!backup.isUnlabeled || ((await this.#loads(store, backup)) && !this.#isForeign(backup)))
           await store.remove(backup.name);
