@@ -68,6 +68,15 @@ export function unknownResources(text: string): readonly string[] {
   });
 }
 
+/** The first unknown resource with a `deny` rule, which would deny nothing. @throws ConsulError like `unknownResources` */
+export function ignoredDenial(text: string): string | undefined {
+  const tree = treeOf(text);
+  // Later releases of Consul have workload identities. Without any, nothing is left to deny.
+  return unknownResources(text).find(
+    (key) => !/^identity(?:_prefix)?$/i.test(key) && /"deny"(?!:)/i.test(JSON.stringify(tree[key])),
+  );
+}
+
 /** The attributes that valid HCL rules set more than once in a block. Only the last value applies. */
 export function repeatedAttributes(text: string): readonly string[] {
   const names = new Set<string>();

@@ -1,10 +1,10 @@
 /** `ACL.Policy*` and `ACL.Role*`, with Consul's error messages and validation order. */
 
-import { notFound, refused } from '../../../shared/errors.ts';
+import { badRequest, notFound, refused } from '../../../shared/errors.ts';
 import type { AclPolicy, AclPolicyRequest, AclRole, AclRoleRequest } from '../../../shared/model/acl.ts';
 import { BUILT_IN_POLICIES } from '../../acl/built-in.ts';
 import { policyHash, roleHash } from '../../acl/content-hash.ts';
-import { parseRules } from '../../acl/rules.ts';
+import { ignoredDenial, parseRules, RULE_RESOURCES } from '../../acl/rules.ts';
 import {
   aclPolicyDelete,
   aclPolicyList,
@@ -122,6 +122,11 @@ function storedPolicy(
   if (builtIn !== undefined && Rules !== before?.Rules)
     throw refused(`Changing the Rules for the builtin ${builtIn.Name} policy is not permitted`);
   parseRules(Rules);
+  const ignored = Rules === before?.Rules ? undefined : ignoredDenial(Rules);
+  if (ignored !== undefined)
+    throw badRequest(
+      `${JSON.stringify(ignored)} is not an ACL resource, so its "deny" would deny nothing. Use one of ${RULE_RESOURCES.join(', ')}, or a _prefix form`,
+    );
   const Hash = policyHash(given);
   return withoutEmpty({ ID, Name, Description, Rules, Datacenters, Hash });
 }

@@ -243,3 +243,15 @@ describe('a role', () => {
     expect(refusal('a b')).toContain('Invalid Role: invalid Name.');
   });
 });
+
+it('refuses a deny rule for an unknown resource, unless the policy already has it', () => {
+  const Rules = 'key_prefx "secret/" { policy = "deny" }';
+  const refusal = (given, isNew?) => harness.refusal(aclPolicySet, policyArgs(given, isNew));
+  expect(refusal({ Name: 'a', Rules })).toContain('"key_prefx" is not an ACL resource');
+  expect(refusal({ Name: 'a', Rules: '{"operatr": "deny"}' })).toContain('"operatr"');
+  expect(refusal({ Name: 'b', Rules: 'key_prefx "deny" { policy = "read" }' })).toBeUndefined();
+  expect(refusal({ Name: 'c', Rules: 'identity "web" { policy = "deny" }' })).toBeUndefined();
+  const stored = harness.write(aclPolicySet, policyArgs({ Name: 'd' }));
+  harness.apply(setObjects({ policies: [{ ...stored, Rules }] }));
+  expect(refusal({ ID: stored.ID, Name: 'renamed', Rules }, false)).toBeUndefined();
+});

@@ -62,8 +62,8 @@ const ROLE = {
 };
 
 test.each([
-  ['HCL', 'key_prefx "secret/" { policy = "deny" }\nKey_Prefix "" { policy = "read" }\noperator = "read"'],
-  ['JSON', '{"key_prefx": {"secret/": {"policy": "deny"}}, "operator": "read"}'],
+  ['HCL', 'key_prefx "secret/" { policy = "write" }\nKey_Prefix "" { policy = "read" }\noperator = "read"'],
+  ['JSON', '{"key_prefx": {"secret/": {"policy": "write"}}, "operator": "read"}'],
 ])('warns about a rule for an unknown resource in %s, and stores it', async (_format, Rules) => {
   const routes = {
     'PUT /v1/acl/policy': { body: POLICY },

@@ -171,7 +171,7 @@ async function readRules(argument: string, io: CliIo): Promise<string> {
   return stored;
 }
 
-/** Servers ignore such rules, as Consul's do, so a misspelled `deny` would deny nothing. */
+/** Servers ignore such rules, as Consul's do, unless they are a `deny`, which they refuse. */
 function warnOfIgnoredRules(rules: string, io: CliIo): void {
   try {
     for (const key of unknownResources(rules))
