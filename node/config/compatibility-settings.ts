@@ -170,7 +170,9 @@ export const COMPATIBILITY_SETTINGS = {
     advertiseAddrWanIpv4: text(''),
     advertiseAddrWanIpv6: text(''),
   }),
-  ...unused('entries are written with `config write`', { configEntries: anything('') }),
+  ...unused('entries are written with `config write`. A server does not start with intentions here', {
+    configEntries: anything(''),
+  }),
   ...unused('cache refreshes are not rate-limited', {
     cacheEntryFetchRate: float('', { file: 'cache.entry_fetch_rate' }),
     cacheEntryFetchMaxBurst: int('', { file: 'cache.entry_fetch_max_burst', default: 2 }),

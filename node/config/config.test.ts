@@ -267,6 +267,10 @@ test.each<[Tree, string]>([
     { ...valid, performance: { raft_multiplier: 11 } },
     'performance.raft_multiplier cannot be 11. Must be between 1 and 10',
   ],
+  [
+    { ...valid, server: true, config_entries: { bootstrap: [{ Kind: 'service-intentions', Name: '*' }] } },
+    'config_entries is not applied, so its service-intentions would not be enforced: remove them, and write them with "proconsul config write"',
+  ],
   [{ ...valid, ports: { http: 70_000 } }, 'ports.http: invalid port: 70000'],
   [{ ...valid, ports: { http: 8600 } }, 'HTTP address 127.0.0.1:8600 already configured for DNS'],
   [

@@ -204,6 +204,11 @@ function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
       `alt_domain cannot start with {${reserved.join(',')}}`,
       'alt_domain',
     ],
+    [
+      isServer && /"kind":"service-intentions"/i.test(JSON.stringify(tree.config_entries ?? null)),
+      'config_entries is not applied, so its service-intentions would not be enforced: remove them, and write them with "proconsul config write"',
+      'config_entries',
+    ],
     [true, listenerConflict(config)],
     [config.autopilot.MinQuorum < 0, 'autopilot.min_quorum cannot be negative', 'autopilot.min_quorum'],
     [
