@@ -19,6 +19,8 @@ import { EMPTY_QUERY, QueryString } from './query-string.ts';
 import { tooLarge } from './reply.ts';
 import type { RequestTarget } from './url-path.ts';
 
+const SAMENESS_PARAMETERS = ['sameness-group', 'sg'];
+
 /** Server state shared by all requests. */
 export interface HttpContext {
   readonly dependencies: HttpDependencies;
@@ -133,11 +135,17 @@ export class HttpRequest implements Requester {
   }
 
   /**
-   * @throws ConsulError 400 if the request names an admin partition, since ignoring it would return the wrong
-   * data
+   * @throws ConsulError 400 if the request names an admin partition or a sameness group, since ignoring it would
+   * return the wrong data
    */
   refusePartition(): void {
     this.#refuse('partition', 'X-Consul-Partition', 'x-consul-partition', 'Partitions');
+    const group =
+      this.rawQuery === '' ? undefined : SAMENESS_PARAMETERS.find((name) => this.query.text(name) !== '');
+    if (group !== undefined)
+      throw badRequest(
+        `Invalid query parameter: "${group}" - Sameness groups are a Consul Enterprise feature`,
+      );
   }
 
   #refuse(parameter: string, header: string, lowerName: string, what: string): void {

@@ -14,6 +14,11 @@ export function defaultPort({ Port = 0, Ports = [] }: WithPorts): number {
   return Ports.find((port) => port.Default)?.Port ?? Port;
 }
 
+/** 0 means none. Stored instances, like Consul's, can have any other number. */
+export function isPortInRange(port = 0): boolean {
+  return port >= 0 && port <= MAX_PORT;
+}
+
 /** @returns an error message, or undefined if the ports are valid */
 export function portsProblem(service: WithPorts): string | undefined {
   const { Port = 0, Ports = [] } = service;

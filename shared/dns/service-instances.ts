@@ -1,5 +1,6 @@
 /** Renders a service's records once per lookup result and samples them for each query. */
 
+import { isPortInRange } from '../catalog/service-ports.ts';
 import { type Random, randomInt } from '../env.ts';
 import { parseIp } from '../formats/ip.ts';
 import type { HealthEntry } from '../model/catalog.ts';
@@ -138,6 +139,8 @@ function renderInstance(
   idOf: (key: string) => number,
 ): Instance | undefined {
   const { type, datacenter, config } = rendering;
+  // An SRV record has 16 bits, and would name another port.
+  if (type === TYPE_SRV && !isPortInRange(servicePort(entry.Service, datacenter, config))) return undefined;
   const ofService = serviceAddress(entry.Service, datacenter, type, config);
   const ofNode = nodeAddress(entry.Node, type, config);
   const serviceIp = parseIp(ofService);

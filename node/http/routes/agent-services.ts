@@ -2,6 +2,7 @@
 
 import { hash } from 'node:crypto';
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
+import { isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import { until } from '../../../shared/env.ts';
 import { badRequest, messageOf, notFound, toConsulError } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
@@ -31,6 +32,7 @@ import {
   done,
   emptyReply,
   gatewayOf,
+  invalidPort,
   isFloatingRequest,
   maintenanceRequest,
   mergeable,
@@ -137,6 +139,8 @@ async function register(request: HttpRequest): Promise<Reply> {
   const isFloating = isFloatingRequest(request);
   const cas = casOf(request);
   const present = agent.services().get(definition.ID ?? definition.Name);
+  if (!isPortInRange(definition.Port) && definition.Port !== present?.Port)
+    throw invalidPort(definition.Port);
   const floats = (isFloating || cas !== undefined) && (present === undefined || agent.isFloating(present.ID));
   // A caller that sends `cas` has read the instance that it replaces.
   const former = cas === undefined ? present : undefined;

@@ -1,5 +1,6 @@
 /** `/v1/catalog/*`. */
 
+import { isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import { CatalogDeregistration, CatalogRegistration } from '../../../shared/model/catalog.ts';
 import { FINAL_HEADER } from '../../../shared/model/final-removals.ts';
 import { isUpgradeRequired } from '../../rpc/call-level.ts';
@@ -31,7 +32,13 @@ import {
 import { booleanReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { serveInstances } from './instance-changes.ts';
-import { callOptions, decodeCatalogBody, requiredPathParameter, withoutNamespaces } from './parts.ts';
+import {
+  callOptions,
+  decodeCatalogBody,
+  invalidPort,
+  requiredPathParameter,
+  withoutNamespaces,
+} from './parts.ts';
 
 export const catalogHandlers = {
   catalogDatacenters: (request: HttpRequest) =>
@@ -90,6 +97,16 @@ function nodeArgs(request: HttpRequest) {
 
 async function register(request: HttpRequest): Promise<Reply> {
   const { Token, ...registration } = await decodeCatalogBody(request, CatalogRegistration);
+  const { Datacenter: datacenter, Node: node, Service } = registration;
+  if (Service && !isPortInRange(Service.Port)) {
+    const { value } = await request.context.dependencies.backend.read(
+      catalogNodeServices,
+      { node, filter: '' },
+      { datacenter, token: request.token() || Token, consistency: 'default' },
+    );
+    if (value?.Services[Service.ID || Service.Service]?.Port !== Service.Port)
+      throw invalidPort(Service.Port);
+  }
   return write(request, catalogRegister, registration, Token).catch(explainKeyRefusal);
 }
 

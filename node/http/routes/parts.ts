@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net';
 import { unescape as unescapeQuery } from 'node:querystring';
+import { MAX_PORT } from '../../../shared/catalog/service-ports.ts';
 import { badRequest, ConsulError, INDEX_IS_STALE, messageOf, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/formats/ip.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
@@ -62,6 +63,10 @@ export function callOptions(request: HttpRequest): CallOptions {
   const datacenter = request.datacenter();
   const token = request.token();
   return requestId === undefined ? { datacenter, token } : { datacenter, token, requestId };
+}
+
+export function invalidPort(port: number | undefined): Error {
+  return badRequest(`Invalid Port: ${port} is not a port from 1 to ${MAX_PORT}. Put other numbers into Meta`);
 }
 
 export function agentOf(request: HttpRequest): AgentApi {

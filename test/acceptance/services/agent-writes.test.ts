@@ -163,7 +163,6 @@ describe('mistakes', () => {
   test.each([
     [{ Address: '198.51.100.3:9100' }, 'the address "198.51.100.3:9100" is not a host name'],
     [{ Address: 'http://198.51.100.3' }, 'the address "http://198.51.100.3" is not a host name'],
-    [{ Port: 91_000 }, '91000 is not a port'],
     [{ Check: slow }, "a check's Timeout is 5 nanoseconds"],
   ])('%j gets the same words from the API, doctor and apply', async (fields, text) => {
     const accepted = { ...OK, warning: expect.stringContaining(text) };
