@@ -1,6 +1,6 @@
 /** `export`: writes services and keys in a format that `apply` reads. */
 
-import { open as openFile } from 'node:fs/promises';
+import { constants, type FileHandle, open as openFile } from 'node:fs/promises';
 import { formatOfName, MAX_ENTRIES, MAX_INPUT_BYTES } from '../../../../shared/apply/input.ts';
 import { obstacleOf } from '../../../../shared/apply/plan.ts';
 import { readInstances } from '../../../../shared/apply/registry.ts';
@@ -59,7 +59,10 @@ export const command = clientCommand({
       keyCount += batch.length;
       return batch;
     });
-    const pieces = format === 'csv' ? [writeCsv(services)] : documentPieces(format, services, counted);
+    const csv = format === 'csv' ? writeCsv(services) : undefined;
+    if (csv?.includes('\0'))
+      throw new Error('CSV cannot contain the NUL character that a service has: use yaml or json.');
+    const pieces = csv !== undefined ? [csv] : documentPieces(format, services, counted);
     const bytes = await writePieces(pieces, call);
     if (bytes > MAX_INPUT_BYTES || services.length + keyCount > MAX_ENTRIES)
       io.err('Warning: the export is too large for one apply. Split it with -owner, -service or -prefix.\n');
@@ -132,7 +135,7 @@ async function writePieces(
   pieces: Iterable<string>,
   { flags, io }: ClientCall<typeof FLAGS>,
 ): Promise<number> {
-  await using file = flags.out === '' ? undefined : await openFile(flags.out, 'w', 0o600);
+  await using file = flags.out === '' ? undefined : await openPrivately(flags.out);
   let bytes = 0;
   for (const piece of pieces) {
     bytes += Buffer.byteLength(piece);
@@ -140,4 +143,19 @@ async function writePieces(
     await (file?.writeFile(piece) ?? io.flush?.());
   }
   return bytes;
+}
+
+/** An export holds secrets, so an existing file loses its mode. Renaming a new one would break links, pipes and mounts. */
+async function openPrivately(path: string): Promise<FileHandle> {
+  const file = await openFile(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
+  try {
+    if ((await file.stat()).isFile()) {
+      await file.chmod(0o600);
+      await file.truncate();
+    }
+    return file;
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
 }
