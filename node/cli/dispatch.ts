@@ -3,6 +3,7 @@
 import { messageOf } from '../../shared/errors.ts';
 import { closestName } from '../../shared/formats/closest-name.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
+import { printableLines } from '../cli-runtime/table.ts';
 import { FlagError, HelpRequested, parseFlags } from '../config/flags.ts';
 import { type Command, type CommandGroup, resolveCommand, UsageError } from './command.ts';
 import { flagList, helpOf } from './help.ts';
@@ -52,14 +53,14 @@ async function run(command: Command, args: readonly string[], io: CliIo): Promis
   try {
     const outcome = await command.run(parseFlags(args, command.flags), io);
     if (typeof outcome === 'number') return outcome;
-    io.out(outcome);
+    io.out(printableLines(outcome));
     return 0;
   } catch (error) {
     if (error instanceof HelpRequested) {
       io.out(await helpOf(command));
       return 0;
     }
-    io.err(`${messageOf(error)}\n`);
+    io.err(`${printableLines(messageOf(error))}\n`);
     // Repeat the error after the flag list, which may be longer than the screen.
     if (error instanceof FlagError) {
       const reason = messageOf(error);

@@ -2,6 +2,7 @@
 
 import { hidePasswords } from '../../shared/instances/passwords.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
+import { printableLine } from '../cli-runtime/table.ts';
 
 const PROGRESS_INTERVAL_MS = 1000;
 const MAX_LISTED_PROBLEMS = 200;
@@ -47,5 +48,5 @@ export function problemLines(problems: readonly string[]): string {
 
 /** Control characters in a name or value could forge or hide lines of the plan. */
 export function line(content: string): string {
-  return `${content.replace(/\p{Cc}/gu, ' ')}\n`;
+  return printableLine(content);
 }

@@ -3,6 +3,7 @@
 import { type Clock, pause } from '../../shared/env.ts';
 import { FINISHED, type Migration } from '../../shared/model/migration.ts';
 import type { ApiClient } from '../cli-runtime/api-client.ts';
+import { printable, printableLine } from '../cli-runtime/table.ts';
 import { Ledger, readMigration, updateMigration } from './ledger.ts';
 import {
   describeLeft,
@@ -58,7 +59,7 @@ export async function finish(run: FinishRun, source: string): Promise<string> {
   if (Homes.length !== 1 || (Homes[0]?.Home === 'proconsul') !== isComplete)
     throw new Error(`A prefix is moving. ${RESTART}`);
   if ((isPending || problems.length > 0) && !force)
-    throw new Error([...problems, `The keys of the clusters differ. ${RESTART}`].join('\n'));
+    throw new Error([...problems.map(printable), `The keys of the clusters differ. ${RESTART}`].join('\n'));
   const objects = new ObjectMirror({ ...run, ...clusters, deletes: true });
   const catalog = new CatalogMirror(clusters, io.clock);
   // A refusal should leave the instances in Consul.
@@ -98,7 +99,9 @@ async function requireNoConflicts(run: FinishRun): Promise<void> {
   const { plan } = await new ObjectMirror({ ...run, ledger, deletes: true }).compare(OBJECT_PARTS, true);
   const problems = problemsOf(plan);
   if (problems.length > 0)
-    throw new Error([...problems, 'The clusters differ. Resolve this and repeat -finish.'].join('\n'));
+    throw new Error(
+      [...problems.map(printable), 'The clusters differ. Resolve this and repeat -finish.'].join('\n'),
+    );
 }
 
 /**
@@ -121,10 +124,10 @@ async function copyObjects(objects: ObjectMirror, force: boolean): Promise<strin
     }
     const differences = [...problemsOf(plan), ...(pending.length > 0 ? [...refused, ...pending] : [])];
     if (differences.length > 0 && !force)
-      throw new Error([...differences, `The clusters differ. ${RESTART}`].join('\n'));
+      throw new Error([...differences.map(printable), `The clusters differ. ${RESTART}`].join('\n'));
     const withoutAcls = [source, target].some(({ tokens }) => tokens.length === 0);
     return [
-      ...differences.map((line) => `${line}\n`),
+      ...differences.map((line) => printableLine(line)),
       ...plan.old.leftovers.map((leftover) => `Left out: ${leftoverText(leftover)}`),
       ...(withoutAcls
         ? [`Left out: ACLs: disabled in ${target.tokens.length === 0 ? 'this cluster' : 'Consul'}\n`]
@@ -168,7 +171,7 @@ async function removeStandIns(client: ApiClient): Promise<void> {
 }
 
 const unmovedText = (nodes: readonly Fields[]) =>
-  nodes.map(({ Node }) => `Still in Consul, and no longer updated here: ${Node}\n`).join('');
+  nodes.map(({ Node }) => printableLine(`Still in Consul, and no longer updated here: ${Node}`)).join('');
 
 function leftBehindText(placeholders: readonly Fields[]): string {
   const instances = placeholders.flatMap(instancesOf);

@@ -5,7 +5,7 @@ import { withErrorPrefix } from '../../shared/errors.ts';
 import type { Migration } from '../../shared/model/migration.ts';
 import type { ApiClient } from '../cli-runtime/api-client.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
-import { table } from '../cli-runtime/table.ts';
+import { printableLine, table } from '../cli-runtime/table.ts';
 import { cancelled, isMoving, requested } from './homes.ts';
 import { importerState } from './importer-state.ts';
 import { readMigration, requireMigrationSupport, updateMigration } from './ledger.ts';
@@ -85,7 +85,7 @@ export async function statusText(client: ApiClient, io: CliIo): Promise<number> 
         : `running, lag ${(LagMs / 1000).toFixed(1)} s`;
   io.out(`Importer from ${Source}: ${activity}\n`);
   io.out(table(['Prefix', 'Home'], ...Homes.map(({ Home, Prefix }) => [JSON.stringify(Prefix), Home])));
-  for (const problem of problems) io.out(`${problem}\n`);
+  for (const problem of problems) io.out(printableLine(problem));
   return silentMs === undefined && migration.Problems.length === 0 ? 0 : 2;
 }
 

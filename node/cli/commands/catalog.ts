@@ -3,7 +3,7 @@
 import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { Node, ServiceNode } from '../../../shared/model/catalog.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
-import { table } from '../../cli-runtime/table.ts';
+import { printable, table } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CommandGroup, pairs, text } from '../command.ts';
 
@@ -90,7 +90,7 @@ const services = clientCommand({
     const lines = names.map((name) =>
       tags ? name.padEnd(width) + [...(found[name] ?? [])].sort().join(',') : name,
     );
-    return `${lines.join('\n').trimEnd()}\n`;
+    return `${lines.map(printable).join('\n').trimEnd()}\n`;
   },
 });
 

@@ -7,6 +7,7 @@ import { isJsonObject } from '../../../shared/formats/json-file.ts';
 import type { Tree } from '../../../shared/formats/tree.ts';
 import { isTree } from '../../../shared/model/read-tree.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CommandGroup, text, uint } from '../command.ts';
 import { parseJsonArgument, readText } from '../data-argument.ts';
@@ -75,7 +76,7 @@ const list = clientCommand({
     const { path } = entryOf({ kind });
     const failure = `Error listing config entries for kind ${JSON.stringify(kind)}`;
     const entries = await withErrorPrefix(failure, client.get<{ Name: string }[] | null>(path, { filter }));
-    return (entries ?? []).map(({ Name }) => `${Name}\n`).join('');
+    return (entries ?? []).map(({ Name }) => printableLine(Name)).join('');
   },
 });
 

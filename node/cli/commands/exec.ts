@@ -5,6 +5,7 @@ import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
+import { printable, printableLine, printableLines } from '../../cli-runtime/table.ts';
 import { type ClientCall, clientCommand, ownNode } from '../client-command.ts';
 import { bool, duration, text, UsageError } from '../command.ts';
 import { openSession } from '../live-session.ts';
@@ -119,10 +120,10 @@ async function printReports(
       logVerbose(`==> ${node}: acknowledged`);
     } else if (report.startsWith('out/')) {
       if (text === '') logVerbose(`==> ${node}: heartbeat received`);
-      else for (const line of text.split('\n')) io.out(`    ${node}: ${line}\n`);
+      else for (const line of text.split('\n')) io.out(`    ${printable(node)}: ${printableLines(line)}\n`);
     } else if (report === 'exit') {
       codes.set(node, /^-?\d+$/.test(text) ? Number(text) : -1);
-      io.out(`==> ${node}: finished with exit code ${codes.get(node)}\n`);
+      io.out(printableLine(`==> ${node}: finished with exit code ${codes.get(node)}`));
     }
   };
   const quiet = new AbortController();

@@ -5,7 +5,7 @@ import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
 import { parseJsonFile } from '../../../shared/formats/json-file.ts';
 import { readNamedFile } from '../../../shared/node/text-file.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
-import { table } from '../../cli-runtime/table.ts';
+import { printableLine, table } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CommandGroup, pairs } from '../command.ts';
 
@@ -106,7 +106,7 @@ const match = clientCommand({
     const query = { by: flags.source ? 'source' : 'destination', name };
     const matches = client.get<Record<string, Intention[] | null>>(`${PATH}/match`, query);
     const found = (await withErrorPrefix('Error matching the connection', matches))[name] ?? [];
-    return found.map((intention) => `${intentionText(intention)}\n`).join('');
+    return found.map((intention) => printableLine(intentionText(intention))).join('');
   },
 });
 
@@ -129,7 +129,7 @@ Usage: proconsul intention get [options] ID
       'Created At': rfc850(CreatedAt),
     });
     const width = Math.max(...rows.map(([name]) => name.length)) + 3;
-    return rows.map(([name, value]) => `${`${name}:`.padEnd(width)}${value}\n`).join('');
+    return rows.map(([name, value]) => printableLine(`${`${name}:`.padEnd(width)}${value}`)).join('');
   },
 });
 

@@ -1,5 +1,6 @@
 /** `keyring`: lists and changes the keys that encrypt gossip, on all agents at once. */
 
+import { printableLine } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type Command, int, text } from '../command.ts';
 import { helpOf } from '../help.ts';
@@ -82,7 +83,9 @@ interface KeyringPool {
 function poolText(pool: KeyringPool, isPrimary: boolean): string {
   const segment = pool.Segment === '' ? '' : ` [${pool.Segment}]`;
   const name = pool.WAN ? 'WAN' : `${pool.Datacenter} (LAN)${segment}`;
-  const messages = Object.entries(pool.Messages ?? {}).map(([node, text]) => `  ===> ${node}: ${text}\n`);
+  const messages = Object.entries(pool.Messages ?? {}).map(([node, text]) =>
+    printableLine(`  ===> ${node}: ${text}`),
+  );
   const keys = Object.entries((isPrimary ? pool.PrimaryKeys : pool.Keys) ?? {}).map(
     ([key, holders]) => `  ${key} [${holders}/${pool.NumNodes}]\n`,
   );

@@ -4,6 +4,7 @@ import { chmod, rename, writeFile } from 'node:fs/promises';
 import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { AclToken } from '../../../shared/model/acl.ts';
 import { readNamedFile } from '../../../shared/node/text-file.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
 import { pairs, text } from '../command.ts';
 
@@ -51,7 +52,7 @@ export const command = clientCommand({
       : client.write<AclToken>('POST', '/v1/acl/login', {}, { ...login, BearerToken: bearerIn(file) });
     const { SecretID, User } = await withErrorPrefix('Error logging in', token);
     await withErrorPrefix('Error writing token to file sink', writeSecret(sink, SecretID));
-    return User === undefined ? '' : `Signed in as ${User}\n`;
+    return User === undefined ? '' : printableLine(`Signed in as ${User}`);
   },
 });
 

@@ -9,6 +9,7 @@ import {
   parseMaintenanceMs,
 } from '../../../shared/model/timed-maintenance.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
+import { printable } from '../../cli-runtime/table.ts';
 import { agentWriter, isGateway, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand, ownNode } from '../client-command.ts';
 import { bool, text } from '../command.ts';
@@ -68,8 +69,8 @@ async function listMaintenance(client: ApiClient): Promise<string> {
 function maintenanceText(check: HealthCheck): string {
   const { CheckID, Node, Notes } = check;
   const end = maintenanceEndOf(check);
-  const details = `  Reason: ${Notes}\n${end === undefined ? '' : `  Ends:   ${end}\n`}\n`;
-  if (CheckID === '_node_maintenance') return `Node:\n  Name:   ${Node}\n${details}`;
+  const details = `  Reason: ${printable(Notes)}\n${end === undefined ? '' : `  Ends:   ${end}\n`}\n`;
+  if (CheckID === '_node_maintenance') return `Node:\n  Name:   ${printable(Node)}\n${details}`;
   const [, service] = /^_service_maintenance:(.*)$/s.exec(CheckID) ?? [];
-  return service === undefined ? '' : `Service:\n  ID:     ${service}\n${details}`;
+  return service === undefined ? '' : `Service:\n  ID:     ${printable(service)}\n${details}`;
 }

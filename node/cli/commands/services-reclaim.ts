@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { isPoolRestricted } from '../../lib/restricted-pool.ts';
 import { clientCommand } from '../client-command.ts';
 
@@ -38,10 +39,10 @@ export const reclaim = clientCommand({
     for (const agent of holders) {
       try {
         await send(await routeTo(agent, client), agent, 'PUT', '/v1/agent/reclaim');
-        io.out(`Reclaimed the services of ${agent.node}.\n`);
+        io.out(printableLine(`Reclaimed the services of ${agent.node}.`));
       } catch (error) {
         failures++;
-        io.err(`Error reclaiming the services of ${agent.node}: ${messageOf(error)}\n`);
+        io.err(printableLine(`Error reclaiming the services of ${agent.node}: ${messageOf(error)}`));
       }
     }
     if (failures > 0) throw new Error(`Services remain on ${failures} of ${holders.length} agents.`);

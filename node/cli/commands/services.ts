@@ -7,6 +7,7 @@ import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { fromTree } from '../../../shared/model/read-tree.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { readConfigPath } from '../../config/load.ts';
 import { SETTINGS } from '../../config/settings.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
@@ -60,7 +61,7 @@ const register = clientCommand({
     for (const service of services) {
       const registered = write('/v1/agent/service/register', {}, service.json);
       await withErrorPrefix(`Error registering service ${JSON.stringify(service.name)}`, registered);
-      io.out(`Registered service: ${service.name}\n`);
+      io.out(printableLine(`Registered service: ${service.name}`));
     }
     return 0;
   },
@@ -85,7 +86,7 @@ const deregister = clientCommand({
     for (const each of id === '' ? services.map((service) => service.id) : [id]) {
       const removed = write(`/v1/agent/service/deregister/${encodeURIComponent(each)}`);
       await withErrorPrefix(`Error deregistering service ${JSON.stringify(each)}`, removed);
-      io.out(`Deregistered service: ${each}\n`);
+      io.out(printableLine(`Deregistered service: ${each}`));
     }
     return 0;
   },

@@ -269,3 +269,26 @@ test.each([
   const { code, err } = await runCli(args);
   expect([code, err]).toEqual([1, expect.stringContaining('There is no service mesh here')]);
 });
+
+const FORGED = 'a\nforged\u001b[2J\u009b';
+test.each([
+  ['catalog services -tags', '/v1/catalog/services', { [FORGED]: [FORGED] }],
+  ['maint', '/v1/agent/checks', { a: { CheckID: `_service_maintenance:${FORGED}`, Notes: FORGED } }],
+  ['kv get -keys', '/v1/kv/', [FORGED]],
+  ['kv get -recurse', '/v1/kv/', [{ Key: FORGED, Value: null }]],
+  ['kv get -recurse -detailed', '/v1/kv/', [{ Key: FORGED, Value: null }]],
+  ['config list -kind=service-defaults', '/v1/config/service-defaults', [{ Name: FORGED }]],
+  ['acl policy list', '/v1/acl/policies', [{ ID: 'a', Name: 'a', Description: FORGED }]],
+])("%s prints no control character of a user's text", async (command, path, body) => {
+  const { code, err, out } = await run(command.split(' '), { [`GET ${path}`]: { body } });
+  expect([code, err]).toEqual([0, '']);
+  expect(out).toContain('a forged');
+  expect(out.replaceAll('\n', '')).not.toMatch(/\p{Cc}/u);
+});
+
+test("a server's error reaches the terminal without escape sequences", async () => {
+  const { err } = await run(['catalog', 'services'], {
+    'GET /v1/catalog/services': { status: 500, body: FORGED },
+  });
+  expect(err).toContain('forged\\u001b[2J\\u009b');
+});

@@ -12,6 +12,7 @@ import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { checkFileDefinitions } from '../../agent/local/file-definitions.ts';
 import { checkCertificate, probeServer } from '../../agent/offline/server-probe.ts';
 import { createAgentTokens } from '../../agent/token-file.ts';
+import { printable } from '../../cli-runtime/table.ts';
 import {
   OPEN_PORT_PROBLEM,
   OPEN_PORT_REMEDY,
@@ -91,7 +92,7 @@ export async function checkMachine(move: Move, origin: Origin | undefined): Prom
       const found = await step(move, 'no response', () => check(machine)).catch((error: unknown) => [
         messageOf(error),
       ]);
-      return found.map((text) => `  ${name}: ${text}`);
+      return found.map((text) => `  ${name}: ${printable(text)}`);
     }),
   );
   if (obstacles.flat().length > 0)

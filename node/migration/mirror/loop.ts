@@ -4,6 +4,7 @@ import { pause, until } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { Superseded } from '../ledger.ts';
 import { type Part, watchPart } from '../sources/sources.ts';
 
@@ -82,7 +83,8 @@ export class Loop {
       let idleMs = RETRY_MS;
       try {
         const { isPending, problems } = await this.#task.pass(isFirst);
-        for (const problem of new Set(problems).difference(new Set(this.problems))) err(`${problem}\n`);
+        for (const problem of new Set(problems).difference(new Set(this.problems)))
+          err(printableLine(problem));
         this.problems = problems;
         this.failure = undefined;
         this.#workingMs = undefined;

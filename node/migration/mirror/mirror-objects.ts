@@ -2,6 +2,7 @@
 
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { CHANGED } from '../../cli-runtime/transactions.ts';
 import { type Ledger, ledgerName, updateMigration } from '../ledger.ts';
 import { type Change, changeLines, newlyUnsupported } from '../plans/changes.ts';
@@ -75,7 +76,8 @@ export class ObjectMirror {
       const { plan } = comparison;
       const refusals = await this.apply(comparison);
       const { out } = this.#run.io;
-      for (const line of new Set(plan.notices).difference(new Set(last.notices))) out(`Conflict: ${line}\n`);
+      for (const line of new Set(plan.notices).difference(new Set(last.notices)))
+        out(printableLine(`Conflict: ${line}`));
       for (const line of newlyUnsupported(plan.old, last.old)) out(`Left out: ${line}`);
       last = plan;
       return {

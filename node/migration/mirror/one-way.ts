@@ -3,6 +3,7 @@
 import { PLACEHOLDER_CHECK } from '../../../shared/model/instance-state.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { IMPORTED, type Ledger, ledgerName } from '../ledger.ts';
 import {
   type Change,
@@ -138,7 +139,8 @@ export function oneWayTask(
     );
     before = withApplied(before, plan.present, unconfirmed.flat());
     unconfirmed = [...unconfirmed, plan.changes].slice(-MAX_UNCONFIRMED_PASSES);
-    for (const line of plan.conflicts) if (!reported.includes(line)) io.out(`Conflict: ${line}\n`);
+    for (const line of plan.conflicts)
+      if (!reported.includes(line)) io.out(printableLine(`Conflict: ${line}`));
     reported = plan.conflicts;
     for (const line of newlyUnsupported(plan.old, before)) io.out(`Left out: ${line}`);
     const refusals = await applyOneWay(run, plan);

@@ -1,5 +1,6 @@
 /** Computes the writes that bring the keys and catalog of the target cluster in line with the source. */
 
+import { printableLine } from '../../cli-runtime/table.ts';
 import { type Item, type Items, KINDS, type Kind, leftoverText } from '../sources/contents.ts';
 
 /**
@@ -86,5 +87,5 @@ export function newlyUnsupported({ leftovers }: Items, baseline: Items): string[
 export function changeLines(changes: readonly Change[]): string {
   const signOf = ({ present, wanted }: Change) =>
     wanted === undefined ? '-' : present === undefined ? '+' : '~';
-  return changes.map((change) => `${signOf(change)} ${change.kind}: ${change.name}\n`).join('');
+  return changes.map((change) => printableLine(`${signOf(change)} ${change.kind}: ${change.name}`)).join('');
 }

@@ -27,6 +27,7 @@ import {
   text,
   uint64,
 } from '../../../shared/model/schema.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import { readJson } from '../../lib/go-json.ts';
 import { droppedFields } from './dropped-fields.ts';
 
@@ -220,7 +221,7 @@ export function clusterIdOf(tokens: readonly Fields[]): string {
 }
 
 export function leftoverText({ kind, name, reason }: SkippedItem): string {
-  return `${kind}: ${name}: ${reason}\n`;
+  return printableLine(`${kind}: ${name}: ${reason}`);
 }
 
 /** Resolves link names by ID, because a name that was stored or read earlier may be out of date. */

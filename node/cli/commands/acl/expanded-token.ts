@@ -1,6 +1,7 @@
 /** `acl token read -expanded`: prints a token's effective rules and the agent's default policies. */
 
 import type { TemplatedPolicy } from '../../../../shared/model/acl.ts';
+import { printable } from '../../../cli-runtime/table.ts';
 import { type Grants, templateLines } from './grants.ts';
 
 interface Policy {
@@ -23,7 +24,7 @@ export interface Expansion extends Grants {
 export function expandedText(token: Expansion): string {
   const policies = token.ExpandedPolicies ?? [];
   const roles = (token.ExpandedRoles ?? []).map((role) => {
-    const head = `Role Name: ${role.Name}\n\tID: ${role.ID}\n\tDescription: ${role.Description}\n`;
+    const head = `Role Name: ${role.Name}\n\tID: ${role.ID}\n\tDescription: ${printable(role.Description)}\n`;
     return `${head}${grantedText(role, policies).replace(/^(?=.)/gm, '\t')}`;
   });
   return `${grantedText(token, policies)}${section('Roles', roles)}=== End of Authorizer Layer 0: Token ===
@@ -47,14 +48,14 @@ function grantedText(grants: Grants, policies: readonly Policy[]): string {
   const identity = (kind: 'node' | 'service', name = '', where = '') => {
     const Description = `synthetic policy for ${kind} identity ${JSON.stringify(name)}`;
     const Rules = policies.find((policy) => policy.Description === Description)?.Rules ?? '';
-    return `Name: ${name} (${where})\n\tDescription: ${Description}\n\tRules:${indented(Rules)}\n\n`;
+    return `Name: ${name} (${where})\n\tDescription: ${printable(Description)}\n\tRules:${indented(Rules)}\n\n`;
   };
   return [
     section(
       'Policies',
       linked.map(
         ({ Description, ID, Name, Rules }) =>
-          `Policy Name: ${Name}\n\tID: ${ID}\n\tDescription: ${Description}\n\tRules:\n\t\t${indented(Rules)}\n\n`,
+          `Policy Name: ${Name}\n\tID: ${ID}\n\tDescription: ${printable(Description)}\n\tRules:\n\t\t${indented(Rules)}\n\n`,
       ),
     ),
     section(

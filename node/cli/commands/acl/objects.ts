@@ -4,6 +4,7 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { withErrorPrefix } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/formats/json.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
+import { printable, printableLine } from '../../../cli-runtime/table.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { bool, type Call, type Command, type Flag, type Flags } from '../../command.ts';
 
@@ -57,7 +58,9 @@ export async function list<T>(
   if (format === 'json') return renderJson(objects?.map(json) ?? null, true);
   const blocks = (objects ?? []).map((object) => {
     const block = text(object, meta, true);
-    return heading === undefined ? block : `${heading(object)}:\n${block.replace(/^(?=.)/gm, '   ')}`;
+    return heading === undefined
+      ? block
+      : `${printable(heading(object))}:\n${block.replace(/^(?=.)/gm, '   ')}`;
   });
   return heading === undefined || blocks.length === 0 ? blocks.join('') : `${blocks.join('')}\n`;
 }
@@ -168,7 +171,7 @@ export interface Indexed {
 /** Formats one `Name: value` line per defined row, with the label padded to `width`. */
 export function lines(rows: Readonly<Record<string, string | undefined>>, width = 14): string {
   return Object.entries(rows)
-    .map(([name, value]) => (value === undefined ? '' : `${`${name}:`.padEnd(width)}${value}\n`))
+    .map(([name, value]) => (value === undefined ? '' : printableLine(`${`${name}:`.padEnd(width)}${value}`)))
     .join('');
 }
 

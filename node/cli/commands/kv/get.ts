@@ -2,6 +2,7 @@
 
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
+import { printable, printableLine } from '../../../cli-runtime/table.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, text } from '../../command.ts';
 import { listInBatches } from './listing.ts';
@@ -29,7 +30,7 @@ export const command = clientCommand({
     if (flags.keys) {
       const query = { keys: true, separator: flags.recurse ? '' : flags.separator };
       for (const names of await listInBatches<string>(client, key, query)) {
-        io.out(names.map((name) => `${name}\n`).join(''));
+        io.out(names.map((name) => printableLine(name)).join(''));
         await io.flush?.();
       }
       return 0;
@@ -38,7 +39,7 @@ export const command = clientCommand({
       let count = 0;
       for (const batch of await listInBatches(client, key)) {
         for (const entry of batch) {
-          if (!flags.detailed) io.out(`${entry.Key}:`);
+          if (!flags.detailed) io.out(`${printable(entry.Key)}:`);
           else if (count++ > 0) io.out('\n');
           print(entry, flags, io);
         }
@@ -59,7 +60,7 @@ function print(entry: KvEntry, { base64, detailed }: EntryStyle, io: CliIo): voi
   if (detailed) {
     const { CreateIndex, Flags, Key, LockIndex, ModifyIndex, Session = '-' } = entry;
     const rows = Object.entries({ CreateIndex, Flags, Key, LockIndex, ModifyIndex, Session, Value: '' });
-    const text = rows.map(([name, value]) => `${name.padEnd(17)}${value}`).join('\n');
+    const text = rows.map(([name, value]) => printable(`${name.padEnd(17)}${value}`)).join('\n');
     io.out(entry.Value ? text : text.trimEnd());
   }
   const value = entry.Value ?? '';

@@ -5,6 +5,7 @@ import { messageOf, withErrorPrefix } from '../../../../shared/errors.ts';
 import { withoutComments } from '../../../../shared/formats/json-file.ts';
 import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/schema.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
+import { printableLine } from '../../../cli-runtime/table.ts';
 import { readJson } from '../../../lib/go-json.ts';
 import { clientCommand } from '../../client-command.ts';
 import { text as textFlag } from '../../command.ts';
@@ -24,7 +25,7 @@ export const command = clientCommand({
       const bytes = decoded(value, `Error base 64 decoding value for key ${key}`);
       const written = writeKey(client, key, bytes, { flags });
       await withErrorPrefix(`Error! Failed writing data for key ${key}`, written);
-      io.out(`Imported: ${key}\n`);
+      io.out(printableLine(`Imported: ${key}`));
     }
     return 0;
   },

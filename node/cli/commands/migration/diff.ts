@@ -5,6 +5,7 @@ import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { isPlainObject } from '../../../../shared/model/schema.ts';
 import { type ApiClient, createApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
+import { printableLine } from '../../../cli-runtime/table.ts';
 import { currentLedger } from '../../../migration/mirror/mirror.ts';
 import { newlyUnsupported } from '../../../migration/plans/changes.ts';
 import { withFreeNames } from '../../../migration/plans/free-names.ts';
@@ -180,11 +181,12 @@ function differences(old: Items, present: Items): string[] {
     const lines: string[] = [];
     for (const [key, { name, text: oldText, value }] of olds) {
       const there = presents.get(key);
-      if (there === undefined) lines.push(`- ${kind}: ${name}\n`);
+      if (there === undefined) lines.push(printableLine(`- ${kind}: ${name}`));
       else if (there.text !== oldText)
-        lines.push(`~ ${kind}: ${name}: ${differing(value, there.value).join(', ')}\n`);
+        lines.push(printableLine(`~ ${kind}: ${name}: ${differing(value, there.value).join(', ')}`));
     }
-    for (const [key, { name }] of presents) if (!olds.has(key)) lines.push(`+ ${kind}: ${name}\n`);
+    for (const [key, { name }] of presents)
+      if (!olds.has(key)) lines.push(printableLine(`+ ${kind}: ${name}`));
     return lines;
   });
 }
@@ -225,6 +227,8 @@ async function dnsDifferences(
     await dnsAnswers(newServer, [...names], io),
   ];
   return [...before].flatMap(([question, answer]) =>
-    answer === now.get(question) ? [] : [`~ DNS: ${question}: ${answer} → ${now.get(question)}\n`],
+    answer === now.get(question)
+      ? []
+      : [printableLine(`~ DNS: ${question}: ${answer} → ${now.get(question)}`)],
   );
 }

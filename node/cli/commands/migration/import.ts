@@ -2,7 +2,7 @@
 
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
-import { table } from '../../../cli-runtime/table.ts';
+import { printableLine, table } from '../../../cli-runtime/table.ts';
 import { finish, finishWithoutSource } from '../../../migration/finish.ts';
 import { Ledger, requireMigrationSupport, Superseded } from '../../../migration/ledger.ts';
 import { Loop } from '../../../migration/mirror/loop.ts';
@@ -131,12 +131,13 @@ async function copy(options: Run): Promise<number | string> {
   const rest = planOneWay(run, first.source, first.target);
   const changes = [...first.plan.clearing, ...first.plan.changes, ...rest.changes];
   io.out(summaryOf(first, rest));
-  for (const line of await survey(old, first.source)) io.out(`${line}\n`);
-  if (options.mirror) for (const line of problemsOf({ ...first.plan, conflicts: [] })) io.out(`${line}\n`);
+  for (const line of await survey(old, first.source)) io.out(printableLine(line));
+  if (options.mirror)
+    for (const line of problemsOf({ ...first.plan, conflicts: [] })) io.out(printableLine(line));
   if (details && !apply) io.out(changeLines(changes));
   if (!apply) return changes.length === 0 ? '' : 'Nothing was written. Use -apply to write these changes.\n';
   const refusals = [...(await objects.apply(first)), ...(await applyOneWay(run, rest))];
-  for (const refusal of refusals) io.err(`${refusalText(refusal)}\n`);
+  for (const refusal of refusals) io.err(printableLine(refusalText(refusal)));
   if (changes.length > 0)
     io.out(`Wrote ${changes.length - refusals.length} of ${changes.length} differences.\n`);
   if (!follow || typeof old === 'string') return refusals.length === 0 ? 0 : 1;
@@ -191,7 +192,7 @@ function summaryOf({ parts, plan, target }: Comparison, rest?: OneWayPlan): stri
   const left = plans
     .flatMap(({ old }) => old.leftovers)
     .map((leftover) => `Left out: ${leftoverText(leftover)}`);
-  left.push(...conflicts.map((line) => `Conflict: ${line}\n`));
+  left.push(...conflicts.map((line) => printableLine(`Conflict: ${line}`)));
   if (rest?.preservedKeys)
     left.push(
       `Existing keys with a different value, left unchanged (see -overwrite): ${rest.preservedKeys}\n`,

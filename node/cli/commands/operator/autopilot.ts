@@ -1,6 +1,7 @@
 /** `operator autopilot`: how dead servers are cleaned up and new ones become voters. */
 
 import { withErrorPrefix } from '../../../../shared/errors.ts';
+import { printableLine } from '../../../cli-runtime/table.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, durationText, text, uint } from '../../command.ts';
 
@@ -141,7 +142,7 @@ function aligned(
   rows: Readonly<Record<string, string | number | boolean>>,
 ): string {
   return Object.entries(rows)
-    .map(([name, value]) => `${indent}${`${name}:`.padEnd(width)}${value}\n`)
+    .map(([name, value]) => printableLine(`${indent}${`${name}:`.padEnd(width)}${value}`))
     .join('');
 }
 
