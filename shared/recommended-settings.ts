@@ -39,7 +39,8 @@ export const RECOMMENDED = {
     on: 'server',
     // Smaller clusters grow to three, as the Helm chart's does.
     value: ({ servers }) => Math.max(3, servers),
-    effect: 'With more than three servers, a crashed one keeps its vote until it is replaced. Use the number of servers',
+    effect:
+      'With more than three servers, a crashed one keeps its vote until it is replaced. Use the number of servers',
   },
   'snapshot_agent.default_storage.enabled': {
     on: 'server',

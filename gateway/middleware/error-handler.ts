@@ -2,11 +2,11 @@
 
 import type { Context } from 'hono';
 import { ConsulError, messageOf } from '../../shared/errors.ts';
+import { maskedPath } from '../../shared/http/secret-paths.ts';
 import type { Logger } from '../../shared/log.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { textResponse } from '../http/message.ts';
-import { maskedPath } from '../http/secrets.ts';
 
 const FAILED = textResponse(500, 'Internal gateway error. See the gateway log for details.');
 

@@ -252,6 +252,6 @@ it('refuses a deny rule for an unknown resource, unless the policy already has i
   expect(refusal({ Name: 'b', Rules: 'key_prefx "deny" { policy = "read" }' })).toBeUndefined();
   expect(refusal({ Name: 'c', Rules: 'identity "web" { policy = "deny" }' })).toBeUndefined();
   const stored = harness.write(aclPolicySet, policyArgs({ Name: 'd' }));
-  harness.apply(setObjects({ policies: [{ ...stored, Rules }] }));
+  harness.apply(setObjects('acl-policies', { ...stored, Rules }));
   expect(refusal({ ID: stored.ID, Name: 'renamed', Rules }, false)).toBeUndefined();
 });

@@ -1,7 +1,7 @@
 /** `apply` and `export` on a secured cluster, through the gateway and at an agent. */
 
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -224,7 +224,9 @@ test.each(['yaml', 'json', 'csv'])('a %s export reads back without drift', async
     });
   for (const key of ['<<', '007', 'null', 'folder/']) await call(`kv/${key}`, 1);
   const path = file(`export.${format}`);
+  writeFileSync(path, '?'.repeat(1_000_000), { mode: 0o644 });
   expect(await cli(['export', `-out=${path}`])).toEqual(success('Wrote'));
+  expect(statSync(path).mode & 0o777).toBe(0o600);
   expect(readFileSync(path, 'utf8')).toContain('many-127.0.0.1-150');
   expect(await apply(path, 'export', '-check')).toEqual(success('0 to add, 0 to change, 0 to remove'));
 });

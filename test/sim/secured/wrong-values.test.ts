@@ -13,7 +13,7 @@ test('a port above 65535 is refused, and a stored one can be edited but gets no 
     const register = () => cluster.call('PUT', 'catalog/register', { body: { ...node, Service } });
     expect(await register()).toMatchObject(refusal);
 
-    // Transactions carry the instances that `import` copies.
+    // A transaction stands in for an earlier release.
     const ops = [
       { Node: { Verb: 'set', Node: node } },
       { Service: { Verb: 'set', Node: node.Node, Service } },
