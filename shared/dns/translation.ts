@@ -21,10 +21,10 @@ export function serviceAddress(
   return choose(type, service.Address, tagged, usesWan(config, datacenter));
 }
 
-/** 0–65535. */
+/** May be out of range, as stored. */
 export function servicePort(service: Service, datacenter: string, config: DnsConfig): number {
   const wanPort = usesWan(config, datacenter) ? (service.TaggedAddresses?.wan?.Port ?? 0) : 0;
-  return (wanPort !== 0 ? wanPort : (service.Port ?? 0)) & 0xffff;
+  return wanPort !== 0 ? wanPort : (service.Port ?? 0);
 }
 
 function usesWan(config: DnsConfig, datacenter: string): boolean {
