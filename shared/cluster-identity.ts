@@ -13,6 +13,8 @@ export interface ClusterIdentity {
 
 /** In a gateway's request, the cluster that it is meant for. In a pool listing, the agent's `ClusterReport`. */
 export const CLUSTER_HEADER = 'x-proconsul-cluster';
+/** In the leader's pool listing, the JSON list of the IDs of the clusters whose data was restored or reclaimed into its own. */
+export const ANCESTORS_HEADER = 'x-proconsul-cluster-ancestors';
 /** Misdirected Request: the agent belongs to another cluster, and has applied nothing. */
 export const WRONG_CLUSTER_STATUS = 421;
 

@@ -17,6 +17,8 @@ export interface KnownCluster {
   readonly rivals?: readonly string[];
   /** The IDs of the member's earlier clusters. These never become rivals, because their disks may return one by one. */
   readonly formerIds?: readonly string[];
+  /** The names of the clusters that a gateway has left while they were silent, the earliest first. */
+  readonly left?: readonly string[];
 }
 
 /** An agent's own response to a survey. */
@@ -77,14 +79,35 @@ export function afterSurvey(
   return next === undefined ? known : movedTo(known, next);
 }
 
+/** Leaves a cluster that has a leader, which makes it a rival. */
+export function returnedTo(
+  known: KnownCluster,
+  identity: ClusterIdentity,
+  sightings: readonly Sighting[],
+): KnownCluster {
+  const agents = sightings.filter((each) => each.identity && isSameCluster(each.identity, identity));
+  return movedTo(
+    { ...known, rivals: remember(known.rivals, [clusterName(known.identity)]) },
+    { identity, agents },
+  );
+}
+
 /** The JSON form of a `KnownCluster`. 0.6.0 requires `aliveMs`. */
 export function storedCluster({
   identity,
   ownServers,
   rivals,
   formerIds,
+  left,
 }: KnownCluster): Record<string, unknown> {
-  return { identity: formatIdentity(identity), aliveMs: identity.createdMs, ownServers, rivals, formerIds };
+  return {
+    identity: formatIdentity(identity),
+    aliveMs: identity.createdMs,
+    ownServers,
+    rivals,
+    formerIds,
+    left,
+  };
 }
 
 /** @returns undefined unless the value is a result of `storedCluster` */
@@ -98,6 +121,7 @@ export function parseStoredCluster(stored: unknown): KnownCluster | undefined {
       ownServers: list(fields.ownServers),
       rivals: list(fields.rivals),
       formerIds: list(fields.formerIds),
+      ...(fields.left !== undefined && { left: list(fields.left) }),
     }
   );
 }

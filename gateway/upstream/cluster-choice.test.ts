@@ -2,16 +2,14 @@ import { expect, test } from 'vitest';
 import { CLUSTER_HEADER, formatReport } from '../../shared/cluster-identity.ts';
 import { nameFilter } from '../../shared/collections/name-filter.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { SeededRandom, SimulatedClock } from '../../shared/testing/simulated-env.ts';
+import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { createMemoryState } from '../cache/store.ts';
 import { textResponse } from '../http/message.ts';
 import { AwaitedServices } from './awaited-services.ts';
 import { ClusterChoice } from './cluster-choice.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
-import { NodePool } from './node-pool.ts';
 import { internalRead } from './request.ts';
 import { createSavedCluster } from './saved-pool.ts';
-import { UpstreamError } from './transport.ts';
 
 const clock = new SimulatedClock();
 const listing = (digit: string, recoveries = 0, hasLeader = true) => ({
@@ -62,49 +60,8 @@ test('a restarted gateway still tells a rival from a successor', async () => {
   const choice = new ClusterChoice(undefined, clock, silentLogger);
   choice.resume(await saved.load());
   expect(choice.surveyed([sighting('b')])).toBeUndefined();
-  expect(choice.surveyed([sighting('c')])).toEqual(listing('a').cluster);
+  expect(choice.surveyed([sighting('c')])).toEqual({ former: listing('a').cluster, isReturn: false });
 });
-
-test.each([
-  [['c1'], [], false],
-  [['c1', 'c2'], [], true],
-  [['c1'], ['c2'], true],
-  [['c2'], ['c1'], false],
-])(
-  'with the client agents %j of two in another cluster and %j down, the gateway moves: %s',
-  async (moved, down, expected) => {
-    const cluster = new ClusterChoice(undefined, clock, silentLogger);
-    cluster.accepts('c1', listing('a'));
-    for (const url of moved) cluster.accepts(url, listing('b'));
-    const [seeds, abandoned] = [['c1'], []];
-    const nodes = ['c1', 'c2'].map((url) => ({
-      url,
-      name: url,
-      role: 'client',
-      isAlive: true,
-      hasResponded: true,
-      abandon: { all: () => [(reason) => abandoned.push(reason)] },
-      circuit: { state: down.includes(url) ? 'open' : 'closed' },
-    }));
-    const get = async (url) => {
-      if (down.includes(url)) throw new UpstreamError('not-sent', 'refused');
-      const isLeader = moved.includes(url);
-      const agents = [{ node: 's', role: 'server', status: 'alive', httpAddress: '', isLeader }];
-      const headers = [CLUSTER_HEADER, formatReport(listing(isLeader ? 'b' : 'a').cluster)];
-      return { ...textResponse(200, JSON.stringify(agents)), headers };
-    };
-    const survey = new ClusterSurvey({
-      cluster,
-      pool: { nodes: () => nodes },
-      seeds,
-      get,
-      isLongRunning: true,
-      clock,
-    });
-    expect(await survey.runIfDue(false)).toBe(expected);
-    expect(abandoned).toHaveLength(expected ? 2 : 0);
-  },
-);
 
 test('only stale reads of awaited names and of the service list fail, and only for a limited time', async () => {
   let nowMs = 0;
@@ -167,7 +124,7 @@ function surveyOfClients(count, movedCount) {
     const headers = [CLUSTER_HEADER, formatReport(listing('b').cluster)];
     return { ...textResponse(200, JSON.stringify(agents)), headers };
   };
-  const pool = { nodes: () => nodes };
+  const pool = { nodes: () => nodes, byUrl: () => nodes[0], apply: () => [] };
   return {
     asked,
     survey: new ClusterSurvey({ cluster, pool, seeds: ['c0'], get, isLongRunning: true, clock }),
@@ -185,31 +142,42 @@ test('a gateway with a leader probes none of its client agents', async () => {
 });
 
 test.each([
-  ['one of three has moved, and the others are cut off', 3, ['c0'], ['c1', 'c2'], false],
-  ['one of two has moved, and the other is cut off', 2, ['c0'], ['c1'], false],
-  ['two of three have moved', 3, ['c0', 'c1'], ['c2'], true],
-  ['one of two has moved, and is also configured by name', 2, ['c0', 'seed'], [], false],
-  ['all are reachable only through a configured name', 2, ['seed'], ['c0', 'c1'], true],
-])('client agents that a gateway has not used: %s', async (_, count, moved, down, expected) => {
-  const cluster = new ClusterChoice(undefined, clock, silentLogger);
-  cluster.accepts('seed', listing('a'));
-  for (const url of moved) cluster.accepts(url, listing('b'));
-  const pool = new NodePool(['seed'], new SeededRandom(1));
-  const names = Array.from({ length: count }, (_, i) => `c${i}`);
-  pool.apply(
-    names.map((name) => ({ name, url: name, role: 'client', isAlive: true })),
-    0,
-  );
-  const get = async (url) => {
-    if (names.includes(url) && ![...moved, ...down].includes(url)) return textResponse(200, '{}');
-    if (!moved.includes(url)) throw new UpstreamError('not-sent', 'timeout');
-    const agents = [
-      { node: 's', role: 'server', status: 'alive', httpAddress: '', isLeader: true },
-      { node: url, role: 'client', status: 'alive', httpAddress: '', isLeader: false, isSelf: true },
-    ];
-    const headers = [CLUSTER_HEADER, formatReport(listing('b').cluster)];
-    return { ...textResponse(200, JSON.stringify(agents)), headers };
-  };
-  const survey = new ClusterSurvey({ cluster, pool, seeds: ['seed'], get, isLongRunning: true, clock });
-  expect(await survey.runIfDue(false)).toBe(expected);
+  ['is not its descendant', [], true],
+  ['descends from another cluster', ['c'.repeat(16)], true],
+  ['descends from it', ['a'.repeat(16)], false],
+  ['runs a release that does not say', undefined, false],
+])(
+  'a restarted gateway whose former cluster leads again, while the new one %s',
+  async (_, ancestors, returns) => {
+    const saved = createSavedCluster(
+      createMemoryState(1e6, () => 0),
+      ['seed'],
+      clock,
+    );
+    const first = new ClusterChoice(undefined, clock, silentLogger);
+    first.accepts('a', listing('a'));
+    first.surveyed([sighting('b')]);
+    saved.save(first.known);
+    const choice = new ClusterChoice(undefined, clock, silentLogger);
+    choice.resume(await saved.load());
+    choice.surveyed([sighting('a'), { ...sighting('b'), ancestors }]);
+    expect(choice.known.identity).toEqual(listing(returns ? 'a' : 'b').cluster);
+    // It never oscillates.
+    expect(
+      choice.surveyed([
+        { ...sighting('a'), ancestors: [] },
+        { ...sighting('b'), ancestors },
+      ]),
+    ).toBeUndefined();
+  },
+);
+
+test('a gateway returns neither from a recovery, nor to the servers that it dropped', () => {
+  const choice = new ClusterChoice(undefined, clock, silentLogger);
+  choice.accepts('a', listing('a'));
+  choice.surveyed([sighting('a', 1)]);
+  expect(choice.surveyed([sighting('a'), { ...sighting('a', 1), ancestors: [] }])).toBeUndefined();
+  choice.surveyed([sighting('b')]);
+  expect(choice.surveyed([sighting('a'), { ...sighting('b'), ancestors: [] }])).toBeUndefined();
+  expect(choice.known.identity).toEqual(listing('b').cluster);
 });

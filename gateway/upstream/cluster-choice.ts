@@ -3,30 +3,39 @@
 import {
   CLUSTER_HEADER,
   type ClusterIdentity,
+  clusterName,
   describeCluster,
   formatIdentity,
   isSameCluster,
   parseClusterName,
   WRONG_CLUSTER_STATUS,
 } from '../../shared/cluster-identity.ts';
-import { afterSurvey, isOwn, type KnownCluster, type Sighting } from '../../shared/cluster-succession.ts';
+import { afterSurvey, isOwn, type KnownCluster, returnedTo } from '../../shared/cluster-succession.ts';
 import type { Clock } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { derivedHeaders } from '../http/headers.ts';
 import { errorText, type HeaderList, type UpstreamResponse } from '../http/message.ts';
-import { POOL_PATH, type PoolListing } from './pool-listing.ts';
+import { clusterToReturnTo, type GatewaySighting, leftAfterMove } from './cluster-return.ts';
+import { type ListedAgent, POOL_PATH, type PoolListing } from './pool-listing.ts';
+import { MAX_FOREIGN } from './takeover.ts';
 import { type Transport, UpstreamError } from './transport.ts';
 
 /** The interval between surveys while the cluster has a leader. */
 export const SURVEY_MS = 30_000;
-export const MAX_FOREIGN = 256;
+
+export interface ClusterSwitch {
+  readonly former: ClusterIdentity;
+  /** The gateway has undone an earlier switch, so the cluster that it left is no predecessor. */
+  readonly isReturn: boolean;
+}
 
 export class ClusterChoice {
   readonly #pinnedId: string | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** When each URL last reported another cluster. */
-  readonly #foreign = new Map<string, number>();
+  /** The other cluster that each URL last reported, and when. */
+  readonly #foreign = new Map<string, { readonly name: string; readonly atMs: number }>();
+  #lastLed: readonly ListedAgent[] | undefined;
   #known: KnownCluster | undefined;
   #leaderlessSinceMs: number | undefined;
   #header = '';
@@ -45,10 +54,15 @@ export class ClusterChoice {
     return this.#known;
   }
 
+  /** The cluster's live agents when it last had a leader. Later listings may come from an agent that is cut off. */
+  members(): readonly ListedAgent[] | undefined {
+    return this.#lastLed?.filter(({ isAlive }) => isAlive);
+  }
+
   /** The number of agents that have recently reported another cluster. */
   foreignAgents(): number {
     const oldestMs = this.#clock.monotonicMs() - 2 * SURVEY_MS;
-    for (const [url, atMs] of this.#foreign) if (atMs < oldestMs) this.#foreign.delete(url);
+    for (const [url, { atMs }] of this.#foreign) if (atMs < oldestMs) this.#foreign.delete(url);
     return this.#foreign.size;
   }
 
@@ -59,7 +73,7 @@ export class ClusterChoice {
   }
 
   /** Whether to use the listing of the agent at `url`. Consul and older releases report no cluster. */
-  accepts(url: string, { cluster, hasLeader }: PoolListing): boolean {
+  accepts(url: string, { agents, cluster, hasLeader, isPlain }: PoolListing): boolean {
     const known = this.#known;
     if (cluster === undefined) return this.#pinnedId === undefined || known !== undefined;
     if (cluster === 'empty') return this.#header === '';
@@ -69,6 +83,7 @@ export class ClusterChoice {
     }
     this.#foreign.delete(url);
     if (hasLeader) this.#leaderlessSinceMs = undefined;
+    if (hasLeader && !isPlain) this.#lastLed = agents;
     if (known === undefined) this.#choose({ identity: cluster });
     return true;
   }
@@ -91,22 +106,43 @@ export class ClusterChoice {
     return this.#foreign.has(url);
   }
 
-  /** @returns the former cluster, if another has replaced it */
-  surveyed(sightings: readonly Sighting[]): ClusterIdentity | undefined {
+  /** The URLs that have recently reported that other cluster. */
+  urlsOf(identity: ClusterIdentity): Set<string> {
+    const wanted = clusterName(identity);
+    return new Set([...this.#foreign].flatMap(([url, { name }]) => (name === wanted ? url : [])));
+  }
+
+  /** @returns undefined if the gateway stays with its cluster */
+  surveyed(sightings: readonly GatewaySighting[], seedCount = 0): ClusterSwitch | undefined {
     const before = this.#known;
     if (before === undefined) return undefined;
     const nowMs = this.#clock.monotonicMs();
     const sinceMs = this.#leaderlessSinceMs ?? nowMs;
     const allowed = sightings.filter(({ identity }) => identity === undefined || this.#isAllowed(identity));
-    const known = afterSurvey(before, allowed, nowMs - sinceMs);
+    const serverCount = this.members()?.filter(({ role }) => role === 'server').length ?? 0;
+    const original = clusterToReturnTo(before, allowed, serverCount, seedCount);
+    const known = original
+      ? returnedTo(before, original, allowed)
+      : afterSurvey(before, allowed, nowMs - sinceMs);
     this.#leaderlessSinceMs = allowed.some((each) => each.hasLeader && isOwn(known, each))
       ? undefined
       : sinceMs;
-    this.#choose(known);
-    if (isSameCluster(known.identity, before.identity)) return undefined;
-    this.#logger.warn(`${describeCluster(known.identity)} has replaced ${describeCluster(before.identity)}`);
+    if (isSameCluster(known.identity, before.identity)) {
+      this.#choose(known);
+      return undefined;
+    }
+    const isReturn = original !== undefined;
+    const hasLeftNone = isReturn && !before.left?.length;
+    this.#choose({ ...known, left: hasLeftNone ? [] : leftAfterMove(before, known.identity) });
+    const [next, former] = [describeCluster(known.identity), describeCluster(before.identity)];
+    this.#logger.warn(
+      isReturn
+        ? `returning to ${next}, which has a leader again. Writes since the switch are only in ${former}. To use that one, restart this gateway with -cluster-id=${exactName(before.identity)}`
+        : `${next} has replaced ${former}`,
+    );
     this.#foreign.clear();
-    return before.identity;
+    this.#lastLed = undefined;
+    return { former: before.identity, isReturn };
   }
 
   /** Makes an agent of another cluster look unreachable, except to polls. */
@@ -146,7 +182,7 @@ export class ClusterChoice {
         `ignoring an agent of ${describeCluster(identity)}, because this gateway uses ${own}. If it stays with the wrong one, restart it with -cluster-id=${exactName(identity)}`,
         { url },
       );
-    this.#foreign.set(url, this.#clock.monotonicMs());
+    this.#foreign.set(url, { name: clusterName(identity), atMs: this.#clock.monotonicMs() });
   }
 }
 

@@ -1,11 +1,14 @@
 /** Asks the configured agents and the servers for their clusters, apart from polls and without affecting their health. */
 
-import { type Sighting, serverKeys } from '../../shared/cluster-succession.ts';
+import { type ClusterIdentity, clusterName, isSameCluster } from '../../shared/cluster-identity.ts';
+import { serverKeys } from '../../shared/cluster-succession.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import type { AwaitedServices } from './awaited-services.ts';
-import { type ClusterChoice, MAX_FOREIGN, SURVEY_MS } from './cluster-choice.ts';
-import { abandonRequests, type NodePool, type PoolNode } from './node-pool.ts';
+import { type ClusterChoice, type ClusterSwitch, SURVEY_MS } from './cluster-choice.ts';
+import type { GatewaySighting } from './cluster-return.ts';
+import { abandonRequests, type NodePool } from './node-pool.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
+import { hasTakenOver, type Place } from './takeover.ts';
 import { UpstreamError } from './transport.ts';
 
 export interface SurveyOptions {
@@ -19,12 +22,23 @@ export interface SurveyOptions {
   readonly clock: Clock;
 }
 
-/** Whether each client agent has responded in one survey, by URL. */
-type Probes = Map<string, Promise<boolean>>;
+type Asked = Place & { readonly isAlive: boolean };
+
+interface SurveyResponse {
+  readonly asked: Asked;
+  readonly listing: PoolListing;
+  readonly identity: ClusterIdentity | undefined;
+  readonly isServer: boolean;
+  /** The address is configured, or still belongs to the same server or live client agent. */
+  readonly isInPlace: boolean;
+}
 
 /** The intervals between surveys without a leader: once another cluster has shown itself, and until then. */
 const REPLACED_MS = 500;
 const LEADERLESS_MS = 5000;
+/** How long the servers of a cluster that the gateway has left are asked, unless they are configured. Their addresses may be reassigned. */
+const FORMER_SERVERS_MS = 86_400_000;
+const MAX_FORMER_SERVERS = 16;
 /** How long the first choice waits for the other configured agents. */
 export const FIRST_CHOICE_MS = 1000;
 /** Bounds the agents that are asked beyond the necessary ones. A Worker has few subrequests. */
@@ -34,6 +48,8 @@ export class ClusterSurvey {
   readonly #options: SurveyOptions;
   #startedMs = Number.NEGATIVE_INFINITY;
   #isRunning = false;
+  /** The servers of the clusters that the gateway has left, which the pool no longer holds. */
+  #formerServers: readonly (Asked & { readonly untilMs: number })[] = [];
 
   constructor(options: SurveyOptions) {
     this.#options = options;
@@ -59,92 +75,124 @@ export class ClusterSurvey {
 
   /** @returns whether the gateway has moved to another cluster */
   async runIfDue(hasLeader: boolean): Promise<boolean> {
-    const { awaited, clock, cluster, isLongRunning, pool, seeds } = this.#options;
+    const { clock, cluster, isLongRunning, seeds } = this.#options;
+    const nowMs = clock.monotonicMs();
     const hasForeign = cluster.foreignAgents() > 0;
-    const intervalMs = hasLeader ? SURVEY_MS : hasForeign ? REPLACED_MS : LEADERLESS_MS;
-    if (cluster.known === undefined || clock.monotonicMs() - this.#startedMs < intervalMs) return false;
+    this.#formerServers = this.#formerServers.filter(({ untilMs }) => nowMs < untilMs);
+    const mayReturn = this.#formerServers.length > 0;
+    const ledMs = isLongRunning && (mayReturn || hasForeign) ? LEADERLESS_MS : SURVEY_MS;
+    const intervalMs = hasLeader ? ledMs : hasForeign ? REPLACED_MS : LEADERLESS_MS;
+    if (cluster.known === undefined || nowMs - this.#startedMs < intervalMs) return false;
     // On Workers a request pays for the survey, and may end before it does. Leaving a recovery requires knowing its servers.
     const isNeeded =
-      hasForeign || (cluster.known.identity.recoveries > 0 && cluster.known.ownServers === undefined);
+      hasForeign ||
+      mayReturn ||
+      (cluster.known.identity.recoveries > 0 && cluster.known.ownServers === undefined);
     if (isLongRunning ? this.#isRunning : !isNeeded) return false;
-    this.#startedMs = clock.monotonicMs();
+    this.#startedMs = nowMs;
     this.#isRunning = isLongRunning;
-    const clients = pool.nodes().filter(({ role }) => role === 'client');
-    const asked = new Set([
-      ...pool.nodes().filter(({ role, url }) => role === 'server' || seeds.includes(url)),
-      ...clients.filter(({ url }) => cluster.isForeign(url)).slice(0, MAX_EXTRA_AGENTS),
-    ]);
-    const skipsDead = !isLongRunning && hasLeader && !hasForeign;
-    // Client agents vote only while the gateway has no leader.
-    const probes: Probes | undefined = hasLeader ? undefined : new Map();
-    const sightings = await Promise.all(
-      [...asked].filter(({ isAlive }) => isAlive || !skipsDead).map((node) => this.#sight(node, probes)),
-    );
+    const asked = this.#agentsToAsk(!isLongRunning && hasLeader && !hasForeign);
+    const responses = (await Promise.all(asked.map((agent) => this.#ask(agent)))).flat();
     this.#isRunning = false;
-    const former = cluster.surveyed(sightings.flat());
-    if (former === undefined) return false;
-    awaited?.expectFormerIndexes();
-    // A blocking query that has already reached the successor still has its long wait.
-    for (const node of pool.nodes()) abandonRequests(node, 'cut off');
-    if (former.id !== cluster.known.identity.id)
-      awaited?.replaced(clients.flatMap(({ isAlive, name }) => (isAlive ? name : [])));
-    return true;
+    const sightings = responses.map((response) => this.#sighting(response, responses, hasLeader));
+    const change = cluster.surveyed(sightings, seeds.length);
+    if (change !== undefined) this.#switched(change, responses);
+    // A cluster that descends from all that it has replaced is never left for them.
+    const ancestors = responses.flatMap((each) => (this.#isOwn(each) && each.listing.ancestors) || []);
+    if ((cluster.known.left ?? []).every((name) => ancestors.some((id) => name.startsWith(id))))
+      this.#formerServers = [];
+    return change !== undefined;
   }
 
-  async #sight({ isAlive, name, role, url }: PoolNode, probes?: Probes): Promise<Sighting[]> {
+  #agentsToAsk(skipsDead: boolean): Asked[] {
+    const { cluster, pool, seeds } = this.#options;
+    const nodes = pool.nodes().filter(({ isAlive }) => isAlive || !skipsDead);
+    const agents = [
+      ...this.#formerServers,
+      ...nodes.filter(({ role, url }) => role === 'server' || seeds.includes(url)),
+      ...nodes
+        .filter(({ role, url }) => role === 'client' && cluster.isForeign(url))
+        .slice(0, MAX_EXTRA_AGENTS),
+    ];
+    // The pool forgets the name of a seed that is no longer listed.
+    const named = agents.toSorted((a, b) => Number(a.name !== '') - Number(b.name !== ''));
+    return [...new Map(named.map((agent) => [agent.url, agent])).values()];
+  }
+
+  async #ask(asked: Asked): Promise<SurveyResponse[]> {
     const { cluster, seeds } = this.#options;
+    const { isAlive, name, role, url } = asked;
     const listing = await this.#list(url);
     if (listing === undefined || listing.cluster === 'empty') return [];
     cluster.accepts(url, listing);
-    const { agents, hasLeader, selfId, selfName = name } = listing;
-    const isServer = (agents.find((agent) => agent.name === listing.selfName)?.role ?? role) === 'server';
-    // The address is configured, or still belongs to the same server or live client agent.
-    const isInPlace = seeds.includes(url) || (selfName === name && (isServer || isAlive));
-    // The agent has joined another cluster while the gateway has no leader.
-    const isWitness = probes !== undefined && cluster.isForeign(url);
-    // Whether its cluster may be a successor. One server is enough evidence; client agents need a majority.
-    const isAtHome =
-      isInPlace && (isServer || (isWitness && (await this.#haveClientsMoved(seeds.includes(url), probes))));
-    return [
-      {
-        identity: listing.cluster,
-        hasLeader,
-        serverKeys: isServer ? serverKeys(selfName, url, selfId) : [],
-        isAtHome,
-      },
-    ];
+    const isServer = (selfOf(listing)?.role ?? role) === 'server';
+    const isInPlace = seeds.includes(url) || ((listing.selfName ?? name) === name && (isServer || isAlive));
+    return [{ asked, listing, identity: listing.cluster, isServer, isInPlace }];
   }
 
-  /**
-   * Client agents lead the way to servers at new addresses, but a single one may have a wrong join address.
-   * A configured agent is outvoted only by those that still respond.
-   */
-  async #haveClientsMoved(isConfigured: boolean, probes: Probes): Promise<boolean> {
-    const { cluster, pool } = this.#options;
-    const clients = pool.nodes().filter(({ role }) => role === 'client');
-    const staying = clients.filter(({ isAlive, url }) => isAlive && !cluster.isForeign(url));
-    // A seed may be a second address of a listed agent, so it counts only on its own.
-    const moved = Math.max(1, clients.filter(({ url }) => cluster.isForeign(url)).length);
-    if (moved > staying.length || cluster.foreignAgents() >= MAX_FOREIGN) return true;
-    if (!isConfigured) return false;
-    const votes = await Promise.all(
-      staying.map(async ({ circuit, hasResponded, url }) => {
-        if (!probes.has(url) && probes.size < MAX_EXTRA_AGENTS) probes.set(url, this.#responds(url));
-        return probes.get(url) ?? (hasResponded && circuit.state === 'closed');
-      }),
-    );
-    return moved > votes.filter(Boolean).length;
+  #sighting(response: SurveyResponse, all: readonly SurveyResponse[], isLed: boolean): GatewaySighting {
+    const { asked, identity, isInPlace, isServer, listing } = response;
+    const { ancestors, hasLeader, selfId, selfName = asked.name } = listing;
+    const isOther = identity !== undefined && !this.#isOwn(response);
+    return {
+      identity,
+      hasLeader,
+      ancestors,
+      serverKeys: isServer ? serverKeys(selfName, asked.url, selfId) : [],
+      isSeedServer: isServer && this.#options.seeds.includes(asked.url),
+      // Client agents are witnesses only while the gateway has no leader.
+      isAtHome: isOther && isInPlace && (isServer || !isLed) && this.#maySucceed(identity, isServer, all),
+    };
   }
 
-  /** Needs no server. In an outage, healthy client agents miss their polls just as frozen ones do. */
-  async #responds(url: string): Promise<boolean> {
-    try {
-      await this.#options.get(url, '/v1/agent/version');
+  /** One server suffices for a recovery, and for a cluster that the gateway has left, because no new machine has their IDs. */
+  #maySucceed(identity: ClusterIdentity, isServer: boolean, all: readonly SurveyResponse[]): boolean {
+    const { cluster, pool, seeds } = this.#options;
+    const { known } = cluster;
+    if (isServer && (identity.id === known?.identity.id || known?.left?.includes(clusterName(identity))))
       return true;
-    } catch (error) {
-      if (!(error instanceof UpstreamError)) throw error;
-      return false;
-    }
+    const responses = all.filter(
+      (each) => each.isInPlace && each.identity && isSameCluster(each.identity, identity),
+    );
+    const listings = responses.flatMap(({ listing }) => (listing.isPlain ? [] : listing));
+    const newcomer = {
+      agents: listings.flatMap(({ agents }) => agents.filter(({ isAlive }) => isAlive)),
+      urls: cluster.urlsOf(identity),
+      seedServers: responses.flatMap(
+        ({ asked, isServer, listing }) => (isServer && seeds.includes(asked.url) && selfOf(listing)) || [],
+      ),
+    };
+    // A seed without a name is a second address of a listed agent, unless the gateway has never had a listing.
+    const named = pool.nodes().filter(({ name }) => name !== '');
+    const former = cluster.members() ?? (named.length > 0 ? named : pool.nodes());
+    return hasTakenOver(newcomer, former, seeds.length);
+  }
+
+  #switched({ former, isReturn }: ClusterSwitch, responses: readonly SurveyResponse[]): void {
+    const { awaited, clock, cluster, pool } = this.#options;
+    const nodes = pool.nodes();
+    awaited?.expectFormerIndexes();
+    // A blocking query that has already reached the successor still has its long wait.
+    for (const node of nodes) abandonRequests(node, 'cut off');
+    if (former.id === cluster.known?.identity.id) return;
+    const clients = nodes.flatMap(({ isAlive, name, role }) => (role === 'client' && isAlive ? name : []));
+    awaited?.replaced(isReturn ? [] : clients);
+    const back = responses.filter((each) => this.#isOwn(each) && pool.byUrl(each.asked.url) === undefined);
+    pool.apply(
+      back.map(({ asked }) => ({ ...asked, isLeader: false })),
+      clock.monotonicMs(),
+      false,
+    );
+    const untilMs = clock.monotonicMs() + FORMER_SERVERS_MS;
+    const servers = nodes.flatMap(({ name, role, url }) =>
+      role === 'server' ? { name, role, url, isAlive: true, untilMs } : [],
+    );
+    if (!isReturn) this.#formerServers = [...this.#formerServers, ...servers].slice(0, MAX_FORMER_SERVERS);
+  }
+
+  #isOwn({ identity }: SurveyResponse): boolean {
+    const { known } = this.#options.cluster;
+    return identity !== undefined && known !== undefined && isSameCluster(identity, known.identity);
   }
 
   /** @returns undefined if the agent does not respond */
@@ -156,4 +204,8 @@ export class ClusterSurvey {
       return undefined;
     }
   }
+}
+
+function selfOf({ agents, selfName }: PoolListing): Place | undefined {
+  return agents.find(({ name }) => name === selfName);
 }

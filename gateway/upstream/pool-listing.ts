@@ -1,10 +1,22 @@
 /** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints where that is hidden or missing. */
 
 import { inParallel } from '../../shared/async/in-parallel.ts';
-import { CLUSTER_HEADER, type ClusterReport, parseReport } from '../../shared/cluster-identity.ts';
+import {
+  ANCESTORS_HEADER,
+  CLUSTER_HEADER,
+  type ClusterReport,
+  parseReport,
+} from '../../shared/cluster-identity.ts';
 import { type Backend, backendOfPool, POOL_PATH } from '../../shared/model/api/support.ts';
 import { levelOfRelease } from '../../shared/wire/protocol-level.ts';
-import { type HeaderList, headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
+import {
+  type HeaderList,
+  headerOf,
+  isRecord,
+  jsonOf,
+  parseJson,
+  type UpstreamResponse,
+} from '../http/message.ts';
 import { UpstreamError } from './transport.ts';
 
 export interface ListedAgent {
@@ -50,6 +62,8 @@ export interface PoolListing {
   readonly deniesUnknownAddresses?: boolean | undefined;
   /** The sender's cluster. Consul reports none. */
   readonly cluster?: ClusterReport | undefined;
+  /** See `ANCESTORS_HEADER`. Only a leader since 0.11.0 reports them. */
+  readonly ancestors?: readonly string[] | undefined;
   /** The name and node ID of the agent that sent the listing. */
   readonly selfName?: string | undefined;
   readonly selfId?: string | undefined;
@@ -92,10 +106,12 @@ export async function listPool(
     headerOf(response.headers, 'x-consul-results-filtered-by-acls') === 'true',
   );
   const cluster = parseReport(headerOf(response.headers, CLUSTER_HEADER));
+  const reported = parseJson(headerOf(response.headers, ANCESTORS_HEADER) ?? '');
+  const sender = { backend, cluster, ...(Array.isArray(reported) && { ancestors: reported.map(String) }) };
   // An agent always lists itself, so an empty listing was filtered by ACLs.
   if (listing?.agents.length === 0)
-    return { ...(await listConfigured(seeds, get, width)), isHidden: true, backend, cluster };
-  return listing && { ...listing, backend, cluster, commonHeaders: commonHeadersOf(response) };
+    return { ...(await listConfigured(seeds, get, width)), isHidden: true, ...sender };
+  return listing && { ...listing, ...sender, commonHeaders: commonHeadersOf(response) };
 }
 
 /**

@@ -250,19 +250,17 @@ test('listings are checked entry by entry', () => {
 });
 
 test.each([
-  ['is frozen', 'silence', undefined, 'b'],
-  ['only waits for its servers', json({}), undefined, 'a'],
-  ['has never been used and is unreachable', 'silence', ['http://a'], 'b'],
-  ['has never been used and waits for its servers', json({}), ['http://a'], 'a'],
-])('a configured client agent moves, and the other %s', async (_, localResponse, seeds, expected) => {
+  ['is silent', ['a'], undefined, 'a'],
+  ['has never been used and is unreachable', ['a'], ['http://a'], 'a'],
+  ['has moved too, although the gateway cannot reach it', ['a', 'b'], ['http://a'], 'b'],
+])('a configured client agent moves, and the other %s', async (_, moved, seeds, expected) => {
   let id = 'a'.repeat(16);
-  const agents = [
-    entry('s', { isLeader: true, httpAddress: '' }),
-    ...['a', 'b'].map((node) => entry(node, { role: 'client' })),
-  ];
   const { clock, cluster, poller } = setUp((url, target) => {
-    if ((id[0] === 'b' || seeds) && url === 'http://b')
-      return target === '/v1/agent/version' ? localResponse : 'silence';
+    if ((id[0] === 'b' || seeds) && url === 'http://b') return 'silence';
+    const agents = [
+      entry('s', { isLeader: true, httpAddress: '' }),
+      ...(id[0] === 'a' ? ['a', 'b'] : moved).map((node) => entry(node, { role: 'client' })),
+    ];
     const headers = [CLUSTER_HEADER, formatReport({ id, createdMs: 1, recoveries: 0, survivors: 0 })];
     return target === POOL_PATH ? { ...json(agents), headers } : undefined;
   }, seeds);

@@ -217,7 +217,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     noteConsul(listing);
     noteLeader(pool.lastKnownLeader());
     noteUnreachable(new Set(pool.unreachable()));
-    if (hasLeader) await mode.survey(true);
+    if (hasLeader && (await mode.survey(true))) return poll();
   };
   /** @returns whether the gateway has moved to another cluster */
   const survey = async (isLed: boolean): Promise<boolean> =>

@@ -396,6 +396,7 @@ export function createLocal(
     // The cluster can be replaced while gossip is processing a message.
     onOrphans: (names) => queueMicrotask(() => setTag(pools.lan, ORPHANS_TAG, names)),
     cluster: () => pools.cluster?.identity,
+    formerClusterId: () => pools.cluster?.formerId,
     onDraining: (isDraining) => setFlag(DRAIN_TAG, isDraining),
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),
   });

@@ -60,7 +60,7 @@ export interface AgentApi extends LocalOperations {
   /** LAN or WAN members, order undefined. A client agent has no WAN members (null). */
   members(wan: boolean): readonly Member[] | null;
   pool(): Promise<readonly PoolAgent[]>;
-  readonly cluster?: Pick<OwnCluster, 'greeting' | 'requestProblem'> | undefined;
+  readonly cluster?: Pick<OwnCluster, 'ancestors' | 'greeting' | 'requestProblem'> | undefined;
   /** Registers the floating services of a lost cluster with this token. */
   reclaimOrphans(token: string): Promise<void>;
   /** Joins one address. @throws the gossip error text as 500 */

@@ -15,6 +15,7 @@ import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { autoEncryptSign } from '../rpc/endpoints.ts';
 import { requestOf } from '../rpc/messages.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
+import { ancestorsOf } from '../state/cluster/ancestors.ts';
 import { autopilotConfig } from '../state/cluster/autopilot.ts';
 import { clusterIdentity } from '../state/cluster/cluster-identity.ts';
 import { Store } from '../state/store.ts';
@@ -231,6 +232,9 @@ export class ServerCore {
       lan,
       duties: () => this.#duties,
     });
+    // Only the leader is sure to have applied a restore.
+    if (options.cluster !== undefined)
+      options.cluster.ancestors = () => (this.leadership.isReady ? ancestorsOf(store.tables) : undefined);
     this.#departed = new DepartedLeader(env.clock);
     const standby = repeat(env.clock, STANDBY_CONNECT_MS, () => this.#connectToVoters());
     this.#unsubscribe = [

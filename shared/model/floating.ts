@@ -176,6 +176,9 @@ export const FloatingRegistration = struct('', {
   isClaim: optional(
     bool('Refused if another node has the ID. For a new service, the result omits the parts.'),
   ),
+  reclaimedFrom: optional(
+    text('The ID of the lost cluster, if an operator reclaims the service.', { level: 10 }),
+  ),
   needsUniqueChecks,
   hasStatusCodes,
 });

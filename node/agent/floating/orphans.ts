@@ -5,6 +5,7 @@ import { nameFilter } from '../../../shared/collections/name-filter.ts';
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf, SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { isDenied, withAnyToken } from '../anti-entropy/messages.ts';
 import {
   applyPlacement,
@@ -19,8 +20,10 @@ export interface OrphansOptions extends PlacementOptions {
   readonly env: Env;
   readonly store: OrphanStore;
   readonly cluster?: (() => ClusterIdentity | undefined) | undefined;
+  /** The cluster that the agent has last left. */
+  readonly formerClusterId?: (() => string | undefined) | undefined;
   /** Registers the service unless its ID is placed. Rejects with a ConsulError. */
-  readonly offer: (parts: FloatingPart[], token: string) => Promise<void>;
+  readonly offer: (parts: FloatingPart[], token: string, reclaimedFrom?: string) => Promise<void>;
   /** Tried for a service whose registering token the agent does not have, or the new cluster refuses. */
   readonly ownTokens: () => readonly string[];
   /** The node on which the cluster has placed the ID, or null. Rejects with a ConsulError. */
@@ -165,12 +168,16 @@ export class Orphans {
 
   /** A placement from a restore or a later registration wins. */
   async #offer(id: string, token: string | undefined): Promise<void> {
-    const { assignedAgentOf, nodeName, offer, ownTokens, registry } = this.#options;
+    const { assignedAgentOf, formerClusterId, nodeName, offer, ownTokens, registry } = this.#options;
     if (!this.#has(id)) return;
     const parts = this.#partsOf(id);
     try {
-      const tokens = token === undefined ? [parts[0]?.token || [], ownTokens()].flat() : [token];
-      await withAnyToken(tokens, (each) => offer(parts, each));
+      if (token === undefined)
+        await withAnyToken([parts[0]?.token || [], ownTokens()].flat(), (each) => offer(parts, each));
+      else
+        await offer(parts, token, formerClusterId?.()).catch((error: unknown) =>
+          isUpgradeRequired(error) ? offer(parts, token) : Promise.reject(error),
+        );
     } catch (error) {
       const mayExist = isDenied(error) || messageOf(error).endsWith(SERVICE_MODIFIED);
       const assigned = mayExist ? await assignedAgentOf(id) : null;

@@ -61,7 +61,7 @@ import { PlacementWriter } from './placement-writer.ts';
 
 export interface PlacementReconcilerOptions
   extends PlacementOptions,
-    Pick<OrphansOptions, 'cluster' | 'onOrphans'> {
+    Pick<OrphansOptions, 'cluster' | 'formerClusterId' | 'onOrphans'> {
   readonly dataDir?: string | undefined;
   readonly manifest?: Manifest | undefined;
   readonly env: Env;
@@ -75,7 +75,7 @@ export interface PlacementReconcilerOptions
 
 type Credentials = Pick<AgentCaller, 'token' | 'requestId' | 'needsUniqueChecks'>;
 
-interface RegistrationConditions extends Pick<FloatingRegistration, 'stays' | 'isClaim'> {
+interface RegistrationConditions extends Pick<FloatingRegistration, 'stays' | 'isClaim' | 'reclaimedFrom'> {
   /** The expected generation. */
   readonly cas?: number | undefined;
 }
@@ -117,7 +117,8 @@ export class PlacementReconciler {
     this.orphans = new Orphans({
       ...options,
       store: orphanFile(options.dataDir, options.manifest),
-      offer: (parts, token) => this.register(parts, true, { token }, { cas: 0 }),
+      offer: (parts, token, reclaimedFrom) =>
+        this.register(parts, true, { token }, { cas: 0, ...(reclaimedFrom && { reclaimedFrom }) }),
       ownTokens: () => [options.agentToken(), options.defaultToken()],
       assignedAgentOf: (id) => this.#assignedAgentOf(id, options.agentToken()),
     });
@@ -174,7 +175,7 @@ export class PlacementReconciler {
     parts: FloatingPart[],
     replaceChecks: boolean,
     caller: Credentials,
-    { cas: generation, stays, isClaim }: RegistrationConditions = {},
+    { cas: generation, stays, isClaim, reclaimedFrom }: RegistrationConditions = {},
   ): Promise<void> {
     const { env } = this.#options;
     const node = registerRequest(this.#options.node(), undefined, [], true);
@@ -186,6 +187,7 @@ export class PlacementReconciler {
       ...cas,
       ...(stays && { stays }),
       ...(isClaim && { isClaim }),
+      ...(reclaimedFrom && { reclaimedFrom }),
     };
     let options = this.#callFor(caller);
     const endMs = env.clock.monotonicMs() + REVIVAL_MS;

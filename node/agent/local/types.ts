@@ -34,6 +34,7 @@ export interface LocalAgentOptions extends Config {
   /** See `OrphansOptions`. */
   readonly onOrphans?: ((names: string | undefined) => void) | undefined;
   readonly cluster?: (() => ClusterIdentity | undefined) | undefined;
+  readonly formerClusterId?: (() => string | undefined) | undefined;
   /** These two replace the network in simulations. */
   readonly createProbe?: ((definition: CheckDefinition) => CheckProbe) | undefined;
   readonly createConnection?: ((definition: CheckDefinition) => CheckConnection) | undefined;

@@ -1,6 +1,6 @@
 /** Routes for gateways, the web UI and tooling: `/v1/internal/*` and `/openapi.json`. */
 
-import { CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
+import { ANCESTORS_HEADER, CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
@@ -82,11 +82,12 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     const pool = await agent.pool();
     const { headers, items } = await filterByAcl(request, 'internalPool', pool);
     const cluster = agent.cluster?.greeting().cluster;
-    return jsonReply(
-      items,
-      request.isPretty,
-      cluster === undefined ? headers : [...headers, CLUSTER_HEADER, cluster],
-    );
+    const ancestors = agent.cluster?.ancestors();
+    return jsonReply(items, request.isPretty, [
+      ...headers,
+      ...(cluster === undefined ? [] : [CLUSTER_HEADER, cluster]),
+      ...(ancestors === undefined ? [] : [ANCESTORS_HEADER, JSON.stringify(ancestors)]),
+    ]);
   },
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),

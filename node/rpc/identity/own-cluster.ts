@@ -68,6 +68,8 @@ const MAX_SURVEYED = 16;
  * Invariant: `#tag` is the formatted `identity`.
  */
 export abstract class OwnCluster implements ServerGuard {
+  /** See `ANCESTORS_HEADER`. A running server replaces it with a read of its state. */
+  ancestors = (): readonly string[] | undefined => undefined;
   protected readonly options: OwnClusterOptions;
   /** The servers that were refused, by RPC address. A survey finds out whether they run. */
   protected readonly refused = new LruCache<string, { atMs: number; member: LanMember | undefined }>(
@@ -93,6 +95,11 @@ export abstract class OwnCluster implements ServerGuard {
   /** The identity that the agent's servers and Raft peers must have. */
   get raftIdentity(): ClusterIdentity | undefined {
     return this.#record?.recovering ?? this.#record?.identity;
+  }
+
+  /** The ID of the last other cluster that a client agent has belonged to. */
+  get formerId(): string | undefined {
+    return this.#record?.formerIds?.findLast((id) => id !== this.identity?.id);
   }
 
   /** The value of `CLUSTER_TAG`. */

@@ -35,6 +35,7 @@ import {
 import { updatedService } from '../catalog/service-update.ts';
 import type { Change } from '../change.ts';
 import { Refusal } from '../change.ts';
+import { noteReclaim } from '../cluster/ancestors.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, nameKey } from '../collections/byte-text.ts';
 import { intern, internDeep, internLike } from '../collections/interning.ts';
@@ -78,6 +79,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (isOrphanOffer(registration) && clusterLevel(tables) >= 7) setSuccessor(tables, true);
+  if (registration.reclaimedFrom) noteReclaim(tables, registration.reclaimedFrom);
   setImported(tables, id, false);
   if (before !== undefined || !registration.isClaim) return placedService(tables, record);
   return { id, node, generation: index, since: index, parts: [] };

@@ -13,6 +13,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { keepFinalRemovals } from '../catalog/final-removals.ts';
 import { Refusal } from '../change.ts';
+import { noteRestore } from '../cluster/ancestors.ts';
 import { clusterIdentity, keepIdentity } from '../cluster/cluster-identity.ts';
 import { keepRoster } from '../cluster/gateway-roster.ts';
 import { clusterLevel, raiseClusterLevel } from '../cluster-level.ts';
@@ -114,6 +115,7 @@ export class Restore {
     const kept = yield* keepFloating(tables, restored, nowMs, isExact);
     keepWriteSessions(tables, restored);
     keepHistory(tables, restored);
+    noteRestore(tables, restored);
     keepIdentity(tables, restored);
     keepRoster(tables, restored);
     keepFinalRemovals(tables, restored);
