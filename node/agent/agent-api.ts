@@ -90,6 +90,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       Stats: stats(),
       Meta: { ...local.nodeMeta() },
     }),
+    lanMembers: () => pools.lan.members(),
     members(wan) {
       if (!wan) return pools.lan.members().map(toApiMember);
       return pools.wan === undefined ? null : pools.wan.members().map(toApiMember);

@@ -13,6 +13,7 @@ import type { CallOptions } from '../rpc/backend.ts';
 import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';
 import type { GatewayReport, HeartbeatSource, HoldEvent } from '../rpc/floating-messages.ts';
 import type { OwnCluster } from '../rpc/identity/own-cluster.ts';
+import type { PoolMember } from '../rpc/server-members.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
 
 /** One agent of the pool as the gateway sees it. */
@@ -57,6 +58,8 @@ export interface PoolAgent {
 export interface AgentApi extends LocalOperations {
   /** Secrets are already redacted. Map keys are unsorted. */
   self(): AgentSelf;
+  /** With the tags that `members` hides. */
+  lanMembers(): readonly PoolMember[];
   /** LAN or WAN members, order undefined. A client agent has no WAN members (null). */
   members(wan: boolean): readonly Member[] | null;
   pool(): Promise<readonly PoolAgent[]>;
@@ -97,8 +100,8 @@ export interface AgentApi extends LocalOperations {
       readonly sidecarCaller?: Caller | undefined;
     },
   ): Promise<void>;
-  /** Patches this agent's own service, or else a floating one on any agent. @returns warnings about checks left behind */
-  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<readonly string[]>;
+  /** Patches this agent's own service, or else a floating one on any agent. */
+  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<void>;
   /** The advertised IP address. */
   address(): string;
   /** With `isFloating`, also deregisters a floating service placed on another agent. */

@@ -36,7 +36,7 @@ export const SCRIPTS_TAG = 'pc_scripts';
 export const META_KEYS_TAG = 'pc_meta';
 
 /** The protocol level of any member, server or client. */
-function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {
+export function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {
   return isInteger(tags[LEVEL_TAG]) ? Number(tags[LEVEL_TAG]) : BASE_LEVEL;
 }
 

@@ -236,7 +236,7 @@ function floatingWarnings(definition: ServiceDefinition, allowsAgentAddress = fa
       'no address, so it resolves to whichever agent it is assigned to; to confirm it, add -allow-agent-address',
     );
   if (checksOf(definition).some(probesLocalhost) && !probesLocalhost({ TCP: Address }))
-    warnings.push("a check of localhost probes whichever agent it is assigned to; use the service's address");
+    warnings.push("a check of localhost is refused unless an agent has the service's address");
   return warnings;
 }
 

@@ -81,6 +81,7 @@ export function register(
   send: Send,
   definition: ServiceDefinition,
   present?: RegisteredInstance,
+  { isRestored = false } = {},
 ): Promise<string> {
   const kept = new Set(identifiedChecks(definition).map(({ CheckID }) => CheckID));
   const removesChecks =
@@ -89,7 +90,11 @@ export function register(
     send({
       method: 'PUT',
       path: '/v1/agent/service/register',
-      query: { cas: current?.Version ?? 0, 'replace-existing-checks': String(removesChecks) },
+      query: {
+        cas: current?.Version ?? 0,
+        'replace-existing-checks': String(removesChecks),
+        ...(!isRestored && { strict: 'true' }),
+      },
       headers: current ? routingHeaders(current) : {},
       body: JSON.stringify(definition),
     });

@@ -1,25 +1,39 @@
 import { expect, test } from 'vitest';
 import { floatingMistakes } from './mistakes.ts';
 
-const CHECKS = {
-  container: { DockerContainerID: 'cache', ScriptArgs: ['true'] },
-  unit: { OSService: 'cache' },
-  script: { ScriptArgs: ['true'] },
-  http: { HTTP: 'http://10.0.0.5/', DockerContainerID: 'ignored' },
-};
+const machinesAt = (...addresses) =>
+  addresses.map((address) => ({ address, runsScripts: address !== '10.0.0.2' }));
+const rulesOf = (fields, machines = machinesAt('10.0.0.1', '10.0.0.2', '2001:db8::1')) =>
+  floatingMistakes({ Name: 'a', ...fields }, machines).map(({ Rule }) => Rule);
 
 test.each([
-  ['another machine', '10.0.0.1', ['container', 'unit', 'script']],
-  ["the service's machine, which a script may leave", '10.0.0.5', ['script']],
-  ['a loopback cluster', '127.0.0.1', []],
-])('a registration at an agent on %s is warned of its machine checks', (_, agent, expected) => {
-  const isWarned = ([, Check]) =>
-    floatingMistakes({ Name: 'a', Address: '10.0.0.5', Check }, agent).some(
-      ({ Rule }) => Rule === 'machine-check',
-    );
-  expect(
-    Object.entries(CHECKS)
-      .filter(isWarned)
-      .map(([name]) => name),
-  ).toEqual(expected);
+  ['', { Port: 80 }, ['no-address']],
+  ['', { Check: { TTL: 1e9 } }, []],
+  ['10.0.0.5', { Check: { TCP: 'localhost:80' } }, ['localhost']],
+  ['web.example', { Check: { HTTP: 'http://127.0.0.1/' } }, ['localhost']],
+  ['10.0.0.2', { Check: { TCP: 'localhost:80' } }, []],
+  ['2001:DB8:0::1', { Check: { OSService: 'cache' } }, []],
+  ['10.0.0.5', { Check: { OSService: 'cache' } }, ['machine-check']],
+  [
+    '10.0.0.5',
+    { Check: { DockerContainerID: 'cache', ScriptArgs: ['ping', '10.0.0.5'] } },
+    ['machine-check'],
+  ],
+  ['10.0.0.5', { Check: { HTTP: 'http://10.0.0.5/', DockerContainerID: 'ignored' } }, []],
+  ['10.0.0.5', { Check: { ScriptArgs: ['ping', '10.0.0.50'] } }, ['machine-check']],
+  ['10.0.0.5', { Check: { ScriptArgs: ['sh', '-c', 'curl http://10.0.0.5:80/'] } }, []],
+  ['2001:db8::5', { Check: { ScriptArgs: ['curl', 'http://[2001:db8::5]:80/'] } }, []],
+  ['2001:db8::5', { Check: { ScriptArgs: ['ping', '2001:db8::5:1'] } }, ['machine-check']],
+  ['10.0.0.1', { Check: { ScriptArgs: ['true'] } }, []],
+  ['10.0.0.2', { Check: { ScriptArgs: ['true'] } }, ['no-scripts']],
+])('a floating service at %j with %j has the mistakes %j', (Address, fields, expected) => {
+  expect(rulesOf({ Address, ...fields })).toEqual(expected);
 });
+
+test.each([[['10.0.0.1']], [['10.0.0.1', '10.0.0.1']], [['127.0.0.1', '127.0.0.2']]])(
+  'agents at %j are on one machine',
+  (addresses) => {
+    const fields = { Port: 80, Checks: [{ TCP: 'localhost:80' }, { ScriptArgs: ['true'] }] };
+    expect(rulesOf(fields, machinesAt(...addresses))).toEqual([]);
+  },
+);

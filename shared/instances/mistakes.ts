@@ -1,16 +1,16 @@
 /**
- * The rules for registrations that the API accepts, as Consul does, but that cannot be what was meant. Response headers,
+ * The rules for registrations that Consul accepts, but that cannot be what was meant. Refusals, response headers,
  * the web UI, `doctor` and `apply` all use them.
  */
 
-import { MAX_PORT } from '../catalog/service-ports.ts';
+import { defaultPort, MAX_PORT } from '../catalog/service-ports.ts';
 import { NS_PER_MS } from '../formats/durations.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { Mistake } from '../model/instance-definition.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
-import { reachOf } from './check-kinds.ts';
+import { isScript } from './check-kinds.ts';
 import { isLocalAddress, probesLocalhost } from './local-checks.ts';
-import { machineAt } from './machine-checks.ts';
+import { examinesOwnMachine, isOneMachine, type Machine, machineAt } from './machine-checks.ts';
 import { quoted } from './passwords.ts';
 
 /** @param former the address that the ID had before, if it is known */
@@ -44,26 +44,41 @@ export function mistakesOf(definition: ServiceDefinition, formerAddress = ''): M
   });
 }
 
-/**
- * The mistakes of a floating service that refers to its agent's machine, which the caller has not chosen.
- *
- * @param agentAddress a loopback address means that the whole cluster is on the caller's machine
- */
-export function floatingMistakes(definition: ServiceDefinition, agentAddress: string): Mistake[] {
-  const local = [
-    ...localCheckMistakes(definition, agentAddress),
-    ...machineCheckMistakes(definition, agentAddress),
-  ];
-  if (definition.Address || isLocalAddress(agentAddress)) return local;
-  return [
-    {
-      Rule: 'no-address',
-      Text: 'no address, so it resolves to whichever agent it is assigned to; set Address',
-    },
-    ...local,
-  ];
+/** The ways in which a floating service would describe the machine of its agent, which the caller has not chosen. */
+export function floatingMistakes(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
+  if (isOneMachine(machines)) return [];
+  const { Address = '' } = definition;
+  const homes = machines.filter(({ address }) => address === machineAt(Address));
+  const bound = checksOf(definition).filter((check) => examinesOwnMachine(check, Address));
+  const homeless = homes.length === 0 ? bound : [];
+  const noAgent = `no agent has the address ${quoted(Address)}`;
+  const atAgent =
+    'set Address to the IP address of the agent on that machine, or register the service at that agent';
+  const found = {
+    'no-address':
+      Address === '' &&
+      defaultPort(definition) > 0 &&
+      'a port without an address would resolve to whichever agent has the service; set Address, or register it at the agent on its machine',
+    localhost:
+      homeless.some(probesLocalhost) &&
+      `a check of localhost would probe whichever agent has the service, because ${noAgent}; probe the service's address instead (host.docker.internal for the Docker host), ${atAgent}`,
+    'machine-check':
+      homeless.some((check) => !probesLocalhost(check)) &&
+      `a script, Docker or systemd check would examine whichever agent has the service, because ${noAgent}; pass that address to a script as an argument, ${atAgent}`,
+    'no-scripts':
+      homes.length > 0 &&
+      bound.some(isScript) &&
+      !homes.some(({ runsScripts }) => runsScripts) &&
+      `only the agent at ${quoted(Address)} may run the script or Docker check; give that agent enable_script_checks`,
+  };
+  return Object.entries(found).flatMap(([Rule, Text]) => (Text ? { Rule, Text } : []));
 }
 
+export function floatingRefusal(mistakes: readonly Mistake[]): string {
+  return `The service would describe the wrong machine: ${mistakes.map(({ Text }) => Text).join('. Also, ')}.`;
+}
+
+/** Explains why a stored floating service fails. */
 export function localCheckMistakes(
   service: Pick<ServiceDefinition, 'Address' | 'Check' | 'Checks'>,
   agentAddress: string,
@@ -77,20 +92,6 @@ export function localCheckMistakes(
   const Text =
     "a check of localhost probes whichever agent it is assigned to; use the service's address, or host.docker.internal for the Docker host";
   return [{ Rule: 'localhost', Text }];
-}
-
-/** Only response headers report these, because a script that examines another machine looks the same. */
-export function machineCheckMistakes(
-  service: Pick<ServiceDefinition, 'Address' | 'Check' | 'Checks'>,
-  agentAddress: string,
-): Mistake[] {
-  const reaches = checksOf(service).map(reachOf);
-  const isHome = machineAt(service.Address ?? '') === (machineAt(agentAddress) ?? '');
-  const isMisplaced = reaches.includes('unknown') || (reaches.includes('own-machine') && !isHome);
-  if (!isMisplaced || isLocalAddress(agentAddress)) return [];
-  const Text =
-    "a script, Docker or systemd check runs on whichever agent it is assigned to; to check the instance's own machine, register it directly with the agent on that machine";
-  return [{ Rule: 'machine-check', Text }];
 }
 
 export function checkMistakes(check: CheckDefinition): string[] {

@@ -20,9 +20,7 @@ export const ServicePatch = struct(
   {
     Tags: resettable(listOf(text(), 'Replaces all tags.')),
     Meta: resettable(mapOf(orNull(text()), 'Sets these keys, and removes those that are null.')),
-    Address: resettable(
-      text("The instance's IP address or host name. Checks follow it only with `move-checks`."),
-    ),
+    Address: resettable(text("The instance's IP address or host name. Its checks move with it.")),
     Port: resettable(int("The instance's port, or the default one of its `Ports`.")),
     Weights: resettable(
       struct('Weights in DNS SRV answers.', {
@@ -40,7 +38,7 @@ export const ServiceUpdate = struct('Applies the patch, then removes tags, then 
   patch: ServicePatch,
   removeTags: listOf(text()),
   addTags: listOf(text()),
-  movesChecks: optional(bool('Network checks follow the address and port.')),
+  movesChecks: optional(bool('Network checks follow the address and port. 0.10.0 sets it only on request.')),
 });
 export type ServiceUpdate = Static<typeof ServiceUpdate>;
 

@@ -124,7 +124,7 @@ async function restoreInstance(
   current: InstanceDefinition | undefined,
   clock: Clock,
 ): Promise<void> {
-  await register(send, wanted.Definition, current && { ...current, isIdShared: false });
+  await register(send, wanted.Definition, current && { ...current, isIdShared: false }, { isRestored: true });
   const { Maintenance: reason, MaintenanceEnd: end } = wanted;
   if (current !== undefined || reason === '') return;
   try {

@@ -142,6 +142,7 @@ async function viewOf(
     backend: poller.backend(),
     owners: ownersIn(pool, nowMs),
     usable,
+    agents: pool.nodes(),
     known,
     mayBeReplay,
     unaskedNames,

@@ -160,44 +160,63 @@ test('a long list of agents fits into the warning', async () => {
 });
 
 describe("a service that refers to its agent's machine", () => {
-  const advertise = (Addr: string) => {
+  const ADDRESSES = { s1: '10.0.0.1', c1: '10.0.0.2', c2: '10.0.0.3' };
+  const advertise = (addresses: Record<string, string>) => {
     pool.override = ({ name, role }, { url }, response) =>
       url === '/v1/agent/self' &&
       !!response.end(
-        JSON.stringify({ Config: { NodeName: name, Server: role === 'server' }, Member: { Addr } }),
+        JSON.stringify({
+          Config: { NodeName: name, Server: role === 'server' },
+          Member: { Addr: addresses[name] },
+        }),
       );
+    return open();
   };
+  const register = (body: object, headers = {}) => put('agent/service/register', body, headers);
 
-  test("gets Proconsul's warning if the gateway chooses its agent", async () => {
-    advertise('10.0.0.1');
-    await open();
+  test('is refused without an address only if it has a port and the gateway chooses its agent', async () => {
+    await advertise(ADDRESSES);
     give('c1', 'local');
-    const warningFor = async (body: object, headers = {}) =>
-      (await put('agent/service/register', body, headers)).warning;
-    expect(await warningFor({ Name: 'new' })).toBe(
-      'no address, so it resolves to whichever agent it is assigned to; set Address',
-    );
-    expect(await warningFor({ Name: 'lower-case', address: '10.0.0.5' })).toBeNull();
-    expect(await warningFor({ Name: 'web', ID: 'local' })).toBeNull();
-    expect(await warningFor({ Name: 'named' }, { 'X-Proconsul-Node': 'c1' })).toBeNull();
+    expect(await register({ Name: 'new', Port: 80 })).toMatchObject({
+      status: 400,
+      text: expect.stringContaining('set Address'),
+    });
+    expect(writes()).toEqual([]);
+    const responses = [
+      await register({ Name: 'lower-case', address: '10.0.0.5', Port: 80 }),
+      await register({ Name: 'portless' }),
+      await register({ Name: 'web', ID: 'local', Port: 80 }),
+      await register({ Name: 'named', Port: 80 }, { 'X-Proconsul-Node': 'c1' }),
+    ];
+    for (const response of responses) expect(response).toMatchObject({ status: 200, warning: null });
   });
 
   test.each([
-    [{ HTTP: 'http://localhost:9200/' }, /localhost/],
-    [{ docker_container_id: 'cache', Args: ['true'] }, /Docker or systemd/],
-    [{ OSService: 'cache' }, /Docker or systemd/],
-    [{ Args: ['true'] }, /a script/],
-  ])('gets a warning for the check %j', async (probe, warning) => {
-    advertise('10.0.0.1');
-    await open();
-    const body = { Name: 'new', Address: '10.0.0.5', Check: { ...probe, Interval: '5s' } };
-    expect((await put('agent/service/register', body)).warning).toMatch(warning);
+    { HTTP: 'http://localhost:9200/' },
+    { docker_container_id: 'cache', Args: ['true'] },
+    { OSService: 'cache' },
+    { Args: ['true'] },
+  ])('with the check %j goes to the agent at its address, or is refused', async (probe) => {
+    await advertise(ADDRESSES);
+    const at = (ID: string, Address: string) =>
+      register({ ID, Name: 'web', Address, Check: { ...probe, Interval: '5s' } });
+    expect((await at('new', '10.0.0.5')).status).toBe(400);
+    for (const [name, address] of Object.entries(ADDRESSES)) {
+      expect((await at(name, address)).status).toBe(200);
+      expect([...pool.node(name).services.keys()]).toEqual([name]);
+    }
+    await pool.kill('c2');
+    await untilDown(1);
+    expect((await at('later', ADDRESSES.c2)).status).toBe(503);
   });
 
-  test('gets none if the agent is on loopback, as on Proconsul', async () => {
-    advertise('127.0.0.1');
-    await open();
-    expect((await put('agent/service/register', { Name: 'new' })).warning).toBeNull();
+  test.each([
+    { s1: '127.0.0.1', c1: '127.0.0.2', c2: '127.0.0.3' },
+    { s1: '10.0.0.1', c1: '10.0.0.1', c2: '10.0.0.1' },
+  ])('is accepted by agents on one machine: %j', async (addresses) => {
+    await advertise(addresses);
+    const Check = { TCP: 'localhost:80', Interval: '5s' };
+    expect(await register({ Name: 'new', Port: 80, Check })).toMatchObject({ status: 200, warning: null });
   });
 });
 

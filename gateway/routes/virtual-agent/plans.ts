@@ -3,9 +3,15 @@
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import { isScript } from '../../../shared/instances/check-kinds.ts';
-import { isMachineCheck, machineAt } from '../../../shared/instances/machine-checks.ts';
-import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
-import { checksOf } from '../../../shared/model/definitions.ts';
+import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
+import {
+  examinesOwnMachine,
+  isMachineCheck,
+  isOneMachine,
+  machineAt,
+} from '../../../shared/instances/machine-checks.ts';
+import { floatingMistakes, floatingRefusal } from '../../../shared/instances/mistakes.ts';
+import { type CheckDefinition, checksOf } from '../../../shared/model/definitions.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolBackend } from '../../upstream/backend.ts';
 import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
@@ -95,6 +101,8 @@ export interface View {
   /** The agents among which a new ID is placed. */
   readonly owners: readonly PoolNode[];
   readonly usable: readonly PoolNode[];
+  /** Including unusable ones. */
+  readonly agents: readonly PoolNode[];
   /** The cached owner, if it is usable. */
   readonly known: PoolNode | undefined;
   /** An earlier attempt may have been applied. */
@@ -210,15 +218,38 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
   const node = chooseSubstitute(call, location, view);
   if (node === undefined) return RETRY;
   const owner = isCached ? { ...ownerOf(location, node), isFloating: call.kind === 'service' } : undefined;
-  // Proconsul's agents add these themselves.
-  const mistakes =
-    view.backend.kind === 'consul' && call.body ? floatingMistakes(outlineOf(call.body), node.address) : [];
-  const warnings = [
-    ...outsidersOf(location).map(messages.secondInstance),
-    ...mistakes.map(({ Text }) => Text),
-    ...common,
-  ];
+  const response = wrongMachineRefusal(call, location, view, node);
+  if (response !== undefined) return { kind: 'refuse', response };
+  const warnings = [...outsidersOf(location).map(messages.secondInstance), ...common];
   return { ...plan, targets: [{ node, ifSilent: 'retry', owner }], warnings };
+}
+
+/** For a service that goes to an agent of the gateway's choice. Proconsul's agents refuse its mistakes themselves. */
+function wrongMachineRefusal(
+  call: IdCall,
+  location: Location,
+  view: View,
+  chosen: PoolNode,
+): UpstreamResponse | undefined {
+  if (call.body === undefined || location.kind === 'floating') return undefined;
+  const definition = outlineOf(call.body);
+  const { Address = '' } = definition;
+  // A Consul agent reports by itself that it runs no scripts.
+  const machines = view.agents.flatMap(({ address }) =>
+    address === '' ? [] : { address, runsScripts: true },
+  );
+  const mistakes = floatingMistakes(definition, machines);
+  // The registration is right if it updates the instance of an agent that is unavailable.
+  const isOwned = holdersOf(location).some(({ role, state }) => role === 'owner' && state !== 'dead');
+  if (mistakes.length > 0 && isOwned) return messages.agentUnavailable(call);
+  if (view.backend.kind !== 'consul') return undefined;
+  if (mistakes.length > 0)
+    return view.unaskedNames === ''
+      ? textResponse(400, floatingRefusal(mistakes))
+      : messages.undecided(call, view.unaskedNames, false);
+  const needsHome =
+    !isOneMachine(machines) && checksOf(definition).some((check) => examinesOwnMachine(check, Address));
+  return needsHome && chosen.address !== machineAt(Address) ? messages.agentUnavailable(call) : undefined;
 }
 
 /** Any agent can patch a floating service, which does not move. */
@@ -292,19 +323,21 @@ export function chooseOwner(
   return byRendezvous(call.id, candidates, nameOf)[0];
 }
 
-/** The agents on the machine whose container or systemd unit the service checks. The leader would move it there. */
-export function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode[] {
+/** The agents on the machine that the service's checks examine. The leader would move it there. */
+function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode[] {
   if (body === undefined) return [];
   const definition = outlineOf(body);
+  const { Address = '' } = definition;
   const checks = checksOf(definition);
-  if (!checks.some(isMachineCheck)) return [];
-  const [machine, needsScripts] = [machineAt(definition.Address ?? ''), checks.some(isScript)];
+  const isBound = (check: CheckDefinition) =>
+    isLocalAddress(Address) ? isMachineCheck(check) : examinesOwnMachine(check, Address);
+  if (!checks.some(isBound)) return [];
+  const [machine, needsScripts] = [machineAt(Address), checks.some(isScript)];
   return agents.filter(
     (node) =>
       node.address === machine &&
-      hostsFloating(node) &&
       !node.isDraining &&
-      (node.runsScripts || !needsScripts),
+      (node.runsScripts || !needsScripts || !hostsFloating(node)),
   );
 }
 

@@ -18,6 +18,7 @@ test('an outline has the targets of the checks under their canonical names', () 
   expect(outlineOf(body)).toEqual({
     Name: 'web',
     Address: '10.0.0.5',
+    Port: 0,
     Checks: [
       { HTTP: 'http://localhost/' },
       { DockerContainerID: 'cache', ScriptArgs: ['true'] },

@@ -21,11 +21,12 @@ export function checksIn(body: unknown, id: string): { check: unknown; serviceId
   ];
 }
 
-/** The service's address, and what its checks probe. */
+/** The service's address and port, and what its checks probe. */
 export function outlineOf(body: unknown): ServiceDefinition {
   return {
     Name: fieldOf(body, 'Name'),
     Address: fieldOf(body, 'Address'),
+    Port: Number(goField(body, 'Port')) || 0,
     Checks: ownChecks(body).map(checkOutline),
   };
 }

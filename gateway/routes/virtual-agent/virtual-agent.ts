@@ -14,13 +14,12 @@ import { registrationKeys } from '../../upstream/idempotency.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { type OwnedKind, type SendToAgent, sendingTo, unreachableAgents } from './agents.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
-import type { Call, Context, IdCall } from './call.ts';
+import type { Call, Context } from './call.ts';
 import { drive, removeFromDeadAgent } from './driver.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue } from './json-members.ts';
 import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
 import { OwnerCache } from './owner-cache.ts';
-import { homesOf } from './plans.ts';
 import { checksIn, fieldOf } from './registration-body.ts';
 import { detectSilentAgents } from './silent-agents.ts';
 
@@ -196,26 +195,10 @@ function registerService(context: Context, given: Call): Promise<UpstreamRespons
   const claims = checks
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
-  return claimCheckIds(context, call, claims, async (claimed) => {
+  return claimCheckIds(context, call, claims, (claimed) => {
     const request = floating({ ...claimed, headers: context.poller.named(claimed.headers) });
-    const registration: IdCall = { ...call, action: 'register', kind: 'service', id, request, body };
-    const response = await drive(context, registration);
-    // Without the body, the ID's hash selects the agent.
-    return (await mayBeRefusedByHome(context, registration, response))
-      ? drive(context, { ...registration, body: undefined })
-      : response;
+    return drive(context, { ...call, action: 'register', kind: 'service', id, request, body });
   });
-}
-
-/** The agent on the machine that a service checks may be outside `floating_hosts`, or have one of its check IDs. */
-async function mayBeRefusedByHome(
-  { pool }: Context,
-  call: IdCall,
-  response: UpstreamResponse,
-): Promise<boolean> {
-  if (response.status !== 400 && response.status !== 500) return false;
-  const { applied, isTransient } = await outcomeOf(call.request, response);
-  return applied === 'no' && !isTransient && homesOf(call, pool.nodes()).length > 0;
 }
 
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */

@@ -3,7 +3,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { waitOf } from '../../../shared/floating/ttl-waits.ts';
-import { absentMachineOutput, isMachineCheck, machineAt } from '../../../shared/instances/machine-checks.ts';
+import {
+  absentMachineOutput,
+  isHomeBound,
+  isMachineCheck,
+  machineAt,
+} from '../../../shared/instances/machine-checks.ts';
 import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
@@ -97,9 +102,12 @@ function applyCheck(
   const awaitsMachine =
     isMachineCheck(definition) &&
     // 0.10.0 stored only the output.
-    (stored.awaitsMachine ?? check.Output === absentMachineOutput(service.Address)) &&
+    (isHomeBound(definition) ||
+      (stored.awaitsMachine ?? check.Output === absentMachineOutput(service.Address))) &&
     machineAt(service.Address) !== machineAt(options.advertiseAddress);
-  const problem = awaitsMachine ? check.Output : current && unrunnableReason(options, current, check.CheckID);
+  const problem = awaitsMachine
+    ? absentMachineOutput(service.Address)
+    : current && unrunnableReason(options, current, check.CheckID);
   const runs = problem === undefined ? current : undefined;
   const wanted: HealthCheck = {
     ...check,

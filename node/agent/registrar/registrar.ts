@@ -8,21 +8,19 @@ import {
   keysHeldBy,
   NO_KEY,
 } from '../../../shared/catalog/meta-keys.ts';
-import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { ConsulError, messageOf, refused } from '../../../shared/errors.ts';
 import { movedCheck } from '../../../shared/instances/check-targets.ts';
 import { unmanagedReason } from '../../../shared/instances/unmanaged.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
-import {
-  type CheckDefinition,
-  checksOf,
-  type DefinitionSource,
-  type ServiceDefinition,
+import type {
+  CheckDefinition,
+  DefinitionSource,
+  ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
 import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
-import { catalogDefinitions, catalogHolders, floatingInventory } from '../../rpc/endpoints.ts';
+import { catalogHolders, floatingInventory } from '../../rpc/endpoints.ts';
 import { requireInstanceFits } from '../../state/catalog/instance-size.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
@@ -39,7 +37,6 @@ import type { Registry } from '../local/registry.ts';
 import { sidecarIdOf } from '../local/sidecar.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 import { authorizeRegistration } from './authorization.ts';
-import { type CheckedInstance, patchWarnings } from './patch-warnings.ts';
 import type { DeregisterServiceOptions, LocalAgent, RegisterServiceOptions } from './types.ts';
 
 export interface RegistrarOptions
@@ -249,33 +246,8 @@ export function createRegistrar({
     return extendedMetaKeys ? ANY_KEY : heldKeys(id);
   }
 
-  async function patchService(caller: AgentCaller, update: ServiceUpdate): Promise<string[]> {
-    const mayMove = 'Address' in update.patch || 'Port' in update.patch;
-    // A failed lookup becomes a warning.
-    const before = mayMove ? await checkedInstance(caller, update.id).catch(() => undefined) : undefined;
-    await applyPatch(caller, update);
-    return mayMove ? patchWarnings(before, update) : [];
-  }
-
-  /** The servers have the checks of another agent's floating service. */
-  async function checkedInstance({ token }: AgentCaller, id: string): Promise<CheckedInstance | undefined> {
-    const { state } = registry;
-    const service = state.services().get(id);
-    if (service !== undefined) {
-      const records = state.checkIdsOf(id).flatMap((checkId) => state.check(checkId) ?? []);
-      return {
-        ...service,
-        checks: records.map(({ definition, source }) => ({ ...definition, isFromFile: source === 'file' })),
-      };
-    }
-    const options = { datacenter, token, consistency: 'default' } as const;
-    const { value } = await backend.read(catalogDefinitions, { id, name: '' }, options);
-    const found = value.find(({ Source }) => Source === 'floating')?.Definition;
-    return found && { Address: found.Address ?? '', Port: defaultPort(found), checks: checksOf(found) };
-  }
-
   /** Only moved checks restart, so that a patch renews no TTL. */
-  async function applyPatch(caller: AgentCaller, update: ServiceUpdate): Promise<void> {
+  async function patchService(caller: AgentCaller, update: ServiceUpdate): Promise<void> {
     const { state } = registry;
     const { id } = update;
     if (state.services().get(id)?.EnableTagOverride && !isFloating(id)) await adoptCatalogTags(id);
@@ -302,12 +274,23 @@ export function createRegistrar({
     );
     const service = updatedService(before.service, update);
     requireFits(service, []);
+    requireMovableChecks(before.service, service);
     const edited = { service, token: caller.token, isSidecar: before.isSidecar, checks: [] };
     for (const part of withFormerTokens(state, [edited])) registry.applyService(part, 'api', undefined);
-    const moved = update.movesChecks ? moveChecks(before.service, service) : [];
+    const moved = moveChecks(before.service, service);
     const pushed = sync.pushed([id], state.checkIdsOf(id));
     await saved([...registry.saveService(edited), ...registry.saveChecks(moved)]);
     await pushed;
+  }
+
+  /** @throws ConsulError 409 */
+  function requireMovableChecks(from: Service, to: Service): void {
+    for (const checkId of registry.state.checkIdsOf(to.ID)) {
+      const { definition, source } = registry.state.check(checkId) ?? {};
+      if (source !== 'file' || definition === undefined || !movedCheck(definition, from, to)) continue;
+      const text = `Check ${JSON.stringify(checkId)} cannot move with the service, because a configuration file of agent ${nodeName} defines it. Change it there, reload the agent, and patch the service again.`;
+      throw new ConsulError('conflict', 409, text);
+    }
   }
 
   /** The checks keep their status and token. @returns the IDs of those that moved */
@@ -315,7 +298,7 @@ export function createRegistrar({
     return registry.state.checkIdsOf(to.ID).flatMap((checkId) => {
       const record = registry.state.check(checkId);
       const definition = record?.definition && movedCheck(record.definition, from, to);
-      if (record?.source !== 'api' || definition === undefined) return [];
+      if (record === undefined || definition === undefined) return [];
       registry.setCheck({ ...record, definition, criticalSinceMs: undefined });
       return checkId;
     });

@@ -68,8 +68,7 @@ export interface LocalAgent extends LocalOperations {
     definition: ServiceDefinition,
     options: RegisterServiceOptions,
   ): Promise<void>;
-  /** @returns warnings about the checks that stay behind */
-  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<readonly string[]>;
+  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<void>;
   deregisterService(
     caller: AgentCaller,
     serviceId: string,

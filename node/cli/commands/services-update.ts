@@ -14,16 +14,16 @@ export const update = clientCommand({
   its checks and their status, maintenance mode and locks.
 
       $ proconsul services update -id=web-1 -add-tag=metrics -meta=team=shop
-      $ proconsul services update -id=web-1 -address=10.0.0.8 -move-checks`,
+      $ proconsul services update -id=web-1 -address=10.0.0.8`,
   flags: {
     'add-tag': list('Add a tag. Repeatable.'),
-    address: text('New address. See -move-checks.'),
+    address: text('New address. Checks of the former one move to it.'),
     id: text('The instance to change.'),
     meta: pairs('Set key=value metadata. Repeatable.'),
-    'move-checks': bool('Make the checks of the former address and port probe the new ones.'),
+    'move-checks': bool('Ignored, because checks always move.', true),
     ...NODE_FLAG,
     'passing-weight': int('New DNS weight while all checks pass.'),
-    port: int('New port. See -move-checks.'),
+    port: int('New port. Checks of the former one move to it.'),
     'remove-meta': list('Remove a metadata key. Repeatable.'),
     'remove-tag': list('Remove a tag. Repeatable.'),
     tag: list('Replace all tags with these. Repeatable.'),
@@ -47,7 +47,10 @@ export const update = clientCommand({
     if (Object.keys(patch).length + added.length + removed.length === 0)
       throw new Error('Service update requires a change, such as -add-tag or -meta.');
     const write = await agentWriter(client, flags.node, io);
-    const query = { 'add-tag': added, 'remove-tag': removed, ...(movesChecks && { 'move-checks': 'true' }) };
+    if (!movesChecks)
+      io.err('Warning: -move-checks has no effect: checks always move with their instance.\n');
+    // An agent of 0.10.0 moves them only on request.
+    const query = { 'add-tag': added, 'remove-tag': removed, 'move-checks': 'true' };
     const patched = write(
       `/v1/agent/service/${encodeURIComponent(id)}`,
       query,

@@ -3,11 +3,7 @@
 import { unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
-import {
-  checkMistakes,
-  localCheckMistakes,
-  machineCheckMistakes,
-} from '../../../shared/instances/mistakes.ts';
+import { checkMistakes } from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
@@ -27,6 +23,7 @@ import {
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
+import { admittedCheck } from './right-machine.ts';
 
 /** Makes a gateway relay the heartbeat too. */
 const ISOLATED: Reply = { ...EMPTY_OK, headers: ['X-Proconsul-Isolated', '1'] };
@@ -63,16 +60,9 @@ async function register(request: HttpRequest): Promise<Reply> {
   );
   const agent = agentOf(request);
   const service = agent.services().get(serviceId);
-  const local =
-    service && agent.isFloating(service.ID)
-      ? [localCheckMistakes, machineCheckMistakes].flatMap((find) =>
-          find({ Address: service.Address, Check: check }, agent.address()),
-        )
-      : [];
-  return done(agent.registerCheck(caller, withToken(check, request)), [
-    ...checkMistakes(check),
-    ...local.map(({ Text }) => Text),
-  ]);
+  const floats = service !== undefined && agent.isFloating(service.ID);
+  const placed = floats ? await admittedCheck(request, service, check) : check;
+  return done(agent.registerCheck(caller, withToken(placed, request)), checkMistakes(check));
 }
 
 async function deregister(request: HttpRequest): Promise<Reply> {

@@ -9,7 +9,7 @@ import { renderJson } from '../../../shared/formats/json.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
-import { floatingMistakes, mistakesOf } from '../../../shared/instances/mistakes.ts';
+import { floatingRefusal, mistakesOf } from '../../../shared/instances/mistakes.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
@@ -39,6 +39,7 @@ import {
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
+import { newMistakes, requireChecksToFollow, withBoundChecks } from './right-machine.ts';
 
 export const agentServiceHandlers = withoutNamespaces({
   agentServices: mergeable(list),
@@ -145,21 +146,31 @@ async function register(request: HttpRequest): Promise<Reply> {
   // A caller that sends `cas` has read the instance that it replaces.
   const former = cas === undefined ? present : undefined;
   const leavesNode = former?.Address === '' && definition.Address && !agent.isFloating(former.ID);
+  const mistakes = floats ? await newMistakes(request, definition) : [];
+  // The ID may be that of another agent's own service, which describes the right machine.
+  if (mistakes.length > 0 && request.header(CLAIM_HEADER) === '1')
+    return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
+  // Undo restores a service as it was, with `cas`.
+  if (mistakes.length > 0 && (cas === undefined || request.query.get('strict') !== undefined))
+    throw badRequest(floatingRefusal(mistakes));
   return done(
-    agent.registerService(caller, withToken(definition, request), {
-      replaceExistingChecks,
-      isFloating,
-      ...(unreachableAgentOf(request) !== undefined && { isRelayed: true }),
-      ...(request.header(CLAIM_HEADER) === '1' && { isClaim: true }),
-      ...(gatewayOf(request) !== '' && { gateway: gatewayOf(request) }),
-      ...(sidecarCaller && { sidecarCaller }),
-      cas,
-      ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
-    }),
-    [
-      ...mistakesOf(definition, leavesNode ? agent.address() : former?.Address),
-      ...(floats ? floatingMistakes(definition, agent.address()) : []),
-    ].map(({ Text }) => Text),
+    agent.registerService(
+      caller,
+      withToken(floats ? withBoundChecks(request, definition) : definition, request),
+      {
+        replaceExistingChecks,
+        isFloating,
+        ...(unreachableAgentOf(request) !== undefined && { isRelayed: true }),
+        ...(request.header(CLAIM_HEADER) === '1' && { isClaim: true }),
+        ...(gatewayOf(request) !== '' && { gateway: gatewayOf(request) }),
+        ...(sidecarCaller && { sidecarCaller }),
+        cas,
+        ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
+      },
+    ),
+    [...mistakesOf(definition, leavesNode ? agent.address() : former?.Address), ...mistakes].map(
+      ({ Text }) => Text,
+    ),
   ).catch((error: unknown) => {
     // A response instead of an error, which would be logged.
     if (messageOf(error).endsWith(CLAIM_REFUSED.text))
@@ -173,26 +184,19 @@ async function patch(request: HttpRequest): Promise<Reply> {
   if (id === '') throw badRequest('Missing service ID');
   const [addTags, removeTags] = [query.all('add-tag'), query.all('remove-tag')];
   if (addTags.includes('')) throw badRequest('Missing value for add-tag');
-  const move = query.get('move-checks') ?? 'false';
-  const movesChecks = move === '' || parseBool(move);
-  if (movesChecks === undefined) throw badRequest(`Invalid value for move-checks: ${JSON.stringify(move)}`);
+  const move = query.get('move-checks') || 'true';
+  if (parseBool(move) === undefined)
+    throw badRequest(`Invalid value for move-checks: ${JSON.stringify(move)}`);
   const body = await request.jsonBody();
   const isTagsOnly = body.length === 0 && addTags.length + removeTags.length > 0;
   const given = isTagsOnly ? {} : decodeBytes(body, ServicePatch, PATCH_FAILURE);
   const agent = agentOf(request);
   const caller = await permitWrite(request, 'agentServicePatch', () => namesOf(request, id));
-  const floats = agent.isFloating(id) || !agent.services().has(id);
-  const changed = { Name: '', Address: given.Address ?? '' };
-  const mistakes = [
-    ...mistakesOf(changed),
-    ...(floats && 'Address' in given ? floatingMistakes(changed, agent.address()) : []),
-  ];
-  const update = { id, patch: given, addTags, removeTags, ...(movesChecks && { movesChecks }) };
-  const warnings = [...(await agent.patchService(caller, update)), ...mistakes.map(({ Text }) => Text)];
-  return {
-    ...EMPTY_OK,
-    headers: [...warningHeaders(warnings), ...(movesChecks ? [MOVE_CHECKS_HEADER, '1'] : [])],
-  };
+  await requireChecksToFollow(request, id, given);
+  await agent.patchService(caller, { id, patch: given, addTags, removeTags, movesChecks: true });
+  const warnings = mistakesOf({ Name: '', Address: given.Address ?? '' }).map(({ Text }) => Text);
+  if (!parseBool(move)) warnings.push('move-checks has no effect: checks always move with their instance');
+  return { ...EMPTY_OK, headers: [...warningHeaders(warnings), MOVE_CHECKS_HEADER, '1'] };
 }
 
 const PATCH_FAILURE = `A patch is a JSON object with any of ${Object.keys(ServicePatch.fields).join(', ')}: `;

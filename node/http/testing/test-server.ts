@@ -127,6 +127,10 @@ export class FakeAgent implements AgentApi {
     };
   }
 
+  lanMembers() {
+    return [];
+  }
+
   members(wan: boolean) {
     return wan ? [{ ...MEMBER, Name: 'n1.dc1' }] : [MEMBER];
   }
@@ -210,9 +214,8 @@ export class FakeAgent implements AgentApi {
     this.journal.push(`register ${definition.Name} ${options.replaceExistingChecks}${floating}`);
   }
 
-  async patchService(_caller: AgentCaller, { id }: { readonly id: string }): Promise<string[]> {
+  async patchService(_caller: AgentCaller, { id }: { readonly id: string }): Promise<void> {
     this.journal.push(`patch ${id}`);
-    return [];
   }
 
   address(): string {

@@ -2,6 +2,7 @@
 
 import { SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import { movedCheck } from '../../../shared/instances/check-targets.ts';
+import { examinesOwnMachine, homeBound, isHomeBound } from '../../../shared/instances/machine-checks.ts';
 import { upgradedCheck, withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
 import { ambiguityText, takenCheckId } from '../../../shared/model/ambiguous-writes.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
@@ -449,7 +450,10 @@ function mergedParts(
     const checks = part.checks.map((wanted) => {
       const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID));
       if (same === undefined) return wanted;
-      const { definition } = wanted;
+      // The agent at the service's address may have been forgotten since.
+      const staysBound =
+        isHomeBound(same.definition) && examinesOwnMachine(wanted.definition ?? {}, part.service.Address);
+      const definition = wanted.definition && staysBound ? homeBound(wanted.definition) : wanted.definition;
       const keepsToken = isEdit && definition !== null && (definition.Token ?? '') === part.token;
       return {
         check: withStatus(wanted.check, same.check),

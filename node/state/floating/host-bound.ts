@@ -1,6 +1,7 @@
 /** Finds floating services whose address or checks refer to whichever machine they are assigned to. */
 
 import { probesLocalhost } from '../../../shared/instances/local-checks.ts';
+import { isHomeBound } from '../../../shared/instances/machine-checks.ts';
 import type { HostBoundService } from '../../../shared/model/floating.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { Tables } from '../tables.ts';
@@ -19,7 +20,9 @@ export function hostBoundServices(tables: Tables): QueryResult<HostBoundService[
       ID: service.ID,
       HasAddress: service.Address !== '',
       LocalChecks: checks
-        .filter(({ definition }) => definition !== null && probesLocalhost(definition))
+        .filter(
+          ({ definition }) => definition !== null && probesLocalhost(definition) && !isHomeBound(definition),
+        )
         .map(({ check }) => check.CheckID),
     }))
     .filter(({ HasAddress, LocalChecks }) => !HasAddress || LocalChecks.length > 0);

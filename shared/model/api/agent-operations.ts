@@ -152,7 +152,7 @@ export const AGENT_OPERATIONS = {
     'floating-key',
     'Registers a service.',
     undefined,
-    ['replace-existing-checks', 'cas'],
+    ['replace-existing-checks', 'cas', 'strict'],
     { body: ServiceDefinition, otherwise: MODIFIED },
   ),
   agentServicePatch: extension(
@@ -164,7 +164,10 @@ export const AGENT_OPERATIONS = {
       ['add-tag', 'remove-tag', 'move-checks'],
       {
         body: ServicePatch,
-        otherwise: { ...MISSING, 409: 'A configuration file, Docker or Nomad manages the service.' },
+        otherwise: {
+          ...MISSING,
+          409: 'A configuration file, Docker or Nomad manages the service, or a check cannot move with it.',
+        },
       },
     ),
   ),

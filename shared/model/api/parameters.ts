@@ -100,7 +100,10 @@ export const QUERY_PARAMETERS = {
     'The budget for all versions under the prefix, 1 KiB to 64 MiB. Default: unchanged, initially 8 MiB.',
   ),
   max_stale: text('The maximum staleness, as a duration. Implies `stale`.'),
-  'move-checks': bool("Network checks of the instance's former address and port get the new ones."),
+  strict: bool(
+    'With `cas`: the definition is new and not restored, so it is refused if it would describe the wrong machine.',
+  ),
+  'move-checks': bool('Ignored, because checks always move with their instance.'),
   missing: presence('Only the lookups of names without an instance.'),
   name: text('The event name to filter by, or the domain name of a DNS query.'),
   pem: bool('Returns only the concatenated PEM certificates.'),

@@ -1,5 +1,7 @@
 /** A deregistration through a gateway while the instance's agent is killed, with real data directories. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
@@ -11,8 +13,10 @@ test("a restarted agent drops what was deregistered, except its files' services 
     cluster.call(client, 'agent/service/register', { Name, Port: 80, Check: { TTL: '1h' } });
   const listed = async () => Object.keys(await cluster.call(server, 'catalog/services')).sort();
   const names = ['again', 'dropped', 'file'];
-  client.settings.services = [{ name: 'file' }];
+  const settings = { ...client.settings, services: [{ name: 'file' }] };
+  writeFileSync(join(cluster.folder, `${client.name}.json`), JSON.stringify(settings));
   await client.run(CURRENT, 'SIGKILL');
+  await expect.poll(listed).toContain('file');
   for (const name of ['again', 'dropped', 'untouched']) await register(name);
   await expect.poll(listed).toEqual(['again', 'consul', 'dropped', 'file', 'untouched']);
 

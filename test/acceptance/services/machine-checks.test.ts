@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
-import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import { eventuallyHolds } from '../../../shared/testing/eventually.ts';
 
 const CLIENTS = ['client1', 'client2', 'client3'];
@@ -119,7 +118,7 @@ describe.skipIf(process.platform !== 'linux')('checks of a container or unit', (
     }
   });
 
-  test('go to another agent if the one on their machine refuses them', async () => {
+  test('go to no other agent if the one on their machine refuses them', async () => {
     await using cluster = new LocalCluster({});
     await cluster.add({
       servers: 1,
@@ -129,19 +128,15 @@ describe.skipIf(process.platform !== 'linux')('checks of a container or unit', (
     });
     await cluster.start();
     await cluster.waitUntilReady();
-    const register = async (Name, Address, CheckID) => {
-      const body = JSON.stringify({ Name, Address, Check: { ...CHECKS.unit, CheckID } });
-      const url = `${cluster.firstGateway.url}/v1/agent/service/register`;
-      const response = await fetch(url, { method: 'PUT', body });
-      expect([response.status, await response.text()]).toEqual([200, '']);
-      return (await cluster.call(cluster.firstGateway, `catalog/service/${Name}`))[0].Node;
-    };
-    expect(await register('unlisted', '127.0.0.1', 'own')).toMatch(/^client/);
-
-    // One agent cannot have two checks with the same ID.
-    const usual = byRendezvous('second', ['client1', 'client2'], (name) => name);
-    expect(await register('first', ADDRESSES[usual[1]], 'shared')).toBe(usual[1]);
-    expect(await register('second', ADDRESSES[usual[1]], 'shared')).toBe(usual[0]);
+    const body = JSON.stringify({ Name: 'unlisted', Address: '127.0.0.1', Check: CHECKS.unit });
+    const response = await cluster.fetch(cluster.firstGateway, 'agent/service/register', {
+      method: 'PUT',
+      body,
+    });
+    expect([response.status, await response.text()]).toEqual([
+      400,
+      expect.stringContaining('floating_hosts'),
+    ]);
   });
 
   test('move to their machine if they were placed elsewhere, even though they fail there', async () => {

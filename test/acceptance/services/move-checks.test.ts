@@ -1,4 +1,4 @@
-/** `services update -move-checks` with real probes, on a secured cluster. */
+/** `services update` with real probes, on a secured cluster. */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -25,7 +25,7 @@ test('checks move with the port, and stay there after a restart', async () => {
     await cluster.call(at, 'agent/service/register', { Name, Address: '127.0.0.1', Port: closed, Check });
   const update = async (id, ...flags) =>
     (await cluster.cli(gateway, ['services', 'update', `-id=${id}`, ...flags], CURRENT)).output;
-  const move = (id) => update(id, `-port=${open}`, '-move-checks');
+  const move = (id) => update(id, `-port=${open}`);
   const ports = async (path) =>
     (await cluster.call(server, `health/service/${path}`)).map(({ Service }) => Service.Port);
 
@@ -36,6 +36,6 @@ test('checks move with the port, and stay there after a restart', async () => {
   await client.run(CURRENT, 'SIGKILL');
   for (const id of ['floating', 'own']) {
     await expect.poll(() => cluster.call(gateway, `agent/service/${id}`)).toMatchObject({ Port: open });
-    expect(await update(id, '-port=1')).toMatch(new RegExp(`Warning: .* still probes 127.0.0.1:${open}\\.`));
+    await expect.poll(() => ports(`${id}?passing`)).toEqual([open]);
   }
 });

@@ -50,7 +50,7 @@ test(
 test(
   'sidecars, proxies and reserved IDs need write access to what they stand for',
   as(ACTORS['a team'], async (send) => {
-    const web = { Name: 'web', ID: 'web-2', Port: 1 };
+    const web = { Name: 'web', ID: 'web-2', Address: '10.1.0.2', Port: 1 };
     for (const [name, outcome] of [
       ['db', DENIED],
       ['web', OK],
@@ -69,7 +69,9 @@ test(
     }
     for (const CheckID of ['SERFhealth', '_node_maintenance', '_service_maintenance:db']) {
       for (const via of ROUTES)
-        expect(await send(REGISTER, { ...web, Check: { CheckID, ...TTL_CHECK } }, via)).toMatch(DENIED);
+        expect(await send(REGISTER, { ...web, Check: { CheckID, ...TTL_CHECK } }, via)).toMatch(
+          via === 'gateway' && CheckID === 'SERFhealth' ? /^400 Ambiguous write/ : DENIED,
+        );
       const Check = { Name: CheckID, ServiceID: 'web' };
       expect(await send('PUT agent/check/register', { ...Check, ...TTL_CHECK }, 'client1')).toMatch(DENIED);
       expect(await send('PUT catalog/register', { Node: 'db-node', SkipNodeUpdate: true, Check })).toMatch(

@@ -26,7 +26,13 @@ const NODE = { Node: 'web-node', ID: nodeId('web'), Address: '10.1.0.2' };
 const INSTANCE = { ID: 'web-external', Service: 'web', Port: 2 };
 const PROXY = { Kind: 'connect-proxy', Port: 2, Proxy: { DestinationServiceName: 'web' } };
 const CHECK = { CheckID: 'web-check', ServiceID: 'web-external', ServiceName: 'web' };
-const SERVICE = { ID: 'web', Name: 'web', Port: 2, Check: { CheckID: 'service:web', ...TTL_CHECK } };
+const SERVICE = {
+  ID: 'web',
+  Name: 'web',
+  Address: '10.1.0.2',
+  Port: 2,
+  Check: { CheckID: 'service:web', ...TTL_CHECK },
+};
 const QUERY = { ID: '', Name: 'web-#', Service: { Service: 'web' } };
 const INTENTION = { SourceName: 'web', DestinationName: 'web', Action: 'allow' };
 
@@ -39,7 +45,12 @@ export const ORDINARY: Readonly<Record<string, readonly unknown[]>> = {
     SERVICE,
     { ...SERVICE, ID: 'web-floating', Check: { CheckID: 'service:web-floating', ...TTL_CHECK } },
     { Name: 'web', ID: 'web-proxy', ...PROXY },
-    { Name: 'web', Port: 2, Connect: { SidecarService: { Name: 'web-sidecar-proxy', Check: TTL_CHECK } } },
+    {
+      Name: 'web',
+      Address: '10.1.0.2',
+      Port: 2,
+      Connect: { SidecarService: { Name: 'web-sidecar-proxy', Check: TTL_CHECK } },
+    },
   ],
   agentCheckRegister: ['web', 'web-floating'].map((ServiceID) => ({ Name: 'web', ServiceID, ...TTL_CHECK })),
   agentCheckUpdate: [{ Status: 'warning' }],

@@ -69,7 +69,7 @@ export async function createObjects(cluster: SecuredCluster, team: Team): Promis
     Connect: { SidecarService: { Check: TTL_CHECK } },
   };
   for (const host of HOSTS) await put('agent/service/register', service, host);
-  await put('agent/service/register', { ...service, ID: `${team}-floating` });
+  await put('agent/service/register', { ...service, ID: `${team}-floating`, Address: '10.1.0.2' });
   await put('catalog/register', {
     Node,
     ID: nodeId(team),

@@ -1,5 +1,5 @@
 /**
- * Patches that move an instance, with and without its checks.
+ * Patches that move an instance with its checks.
  *
  * @module-tag long
  */
@@ -52,9 +52,7 @@ describe.each(['gateway', 'client1'])('registered at %s', (via) => {
       const editor = await createToken(cluster, 'a');
       expect(await patch({ Address: NEW }, '?move-checks=maybe')).toBe('400');
       for (const _attempt of [1, 2])
-        expect(await patch({ Address: NEW, Port: 81 }, '?move-checks', { token: editor.SecretID })).toBe(
-          '200',
-        );
+        expect(await patch({ Address: NEW, Port: 81 }, '', { token: editor.SecretID })).toBe('200');
       await deleteToken(cluster, editor);
       await cluster.sleep(10_000);
       expect((await checks()).map(({ Output }) => Output)).toEqual([
@@ -69,17 +67,18 @@ describe.each(['gateway', 'client1'])('registered at %s', (via) => {
     });
   });
 
-  test('only a patch that leaves a check behind warns', () =>
-    run(via, [HTTP], async ({ patch }) => {
-      const warning = `200Check "http" still probes ${OLD}:80`;
+  test('move-checks is ignored, with a warning if it is false', () =>
+    run(via, [HTTP], async ({ cluster, checks, patch }) => {
+      expect(await patch({ Address: NEW }, '?move-checks')).toBe('200');
+      expect(await patch({ Port: 81 }, '?move-checks=false')).toContain('200move-checks has no effect');
+      await cluster.eventually(async () => expect((await checks())[0].Output).toContain(`${NEW}:81`));
+    }));
+
+  test('a patch that would leave a check behind changes nothing', () =>
+    run(via, [HTTP], async ({ cluster, patch }) => {
       for (const body of [{ Tags: ['x'] }, { Address: OLD, Port: 80 }]) expect(await patch(body)).toBe('200');
-      expect(await patch({ Port: 81 }, '?move-checks=false')).toContain(warning);
-      expect(await patch({ Port: 82 })).toBe('200');
-      expect(await patch({ Address: NEW })).toContain(warning);
-      expect(await patch({ Address: NEW })).toBe('200');
-      expect(await patch({ Address: NEW }, '?move-checks')).toContain(warning);
-      expect(await patch({ Address: OLD })).toBe('200');
-      expect(await patch({ Address: null }, '?move-checks')).toContain(warning);
+      expect(await patch({ Address: null })).toBe('409');
+      expect(await cluster.ok('GET', 'catalog/service/a-web')).toMatchObject([{ ServiceAddress: OLD }]);
     }));
 
   test('a moved check gets a new removal delay', () =>
@@ -88,7 +87,7 @@ describe.each(['gateway', 'client1'])('registered at %s', (via) => {
       [{ ...HTTP, DeregisterCriticalServiceAfter: '1m' }],
       async ({ cluster, checks, patch }) => {
         await cluster.sleep(45_000);
-        await patch({ Address: NEW }, '?move-checks');
+        await patch({ Address: NEW });
         await cluster.sleep(55_000);
         expect(await checks()).toHaveLength(1);
         await cluster.sleep(45_000);
@@ -98,11 +97,33 @@ describe.each(['gateway', 'client1'])('registered at %s', (via) => {
     ));
 });
 
-test("checks move and warn after a restore, while the gateway cannot reach the instance's agent", () =>
+test("checks move after a restore, while the gateway cannot reach the instance's agent", () =>
   run('gateway', [HTTP], async ({ cluster, checks, patch }) => {
     await cluster.restore(await cluster.save());
     cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf((await checks())[0].Node));
     expect(await patch({ Address: NEW }, '?move-checks')).toBe('200');
     await cluster.eventually(async () => expect((await checks())[0].Output).toContain(NEW));
-    expect(await patch({ Address: OLD })).toContain(`200Check "http" still probes ${NEW}:80`);
+    expect(await patch({ Address: null })).toBe('409');
   }));
+
+test.each([
+  [{ Check: { TCP: 'localhost:80' } }, { Port: 81 }, 409],
+  [{ Check: { TCP: 'localhost:9000' } }, { Port: 81 }, 200],
+  [{ Check: { TCP: 'localhost:80' } }, { Address: NEW }, 200],
+  [{ Check: { TCP: 'HOME:80' } }, { Address: NEW }, 409],
+  [{ Check: { TCP: 'HOME:80' } }, { Port: 81 }, 409],
+  [{ Address: 'HOME', Check: { TCP: 'HOME:80' } }, { Address: null }, 200],
+  [{ Address: OLD, Check: { Args: ['ping', OLD] } }, { Address: NEW }, 409],
+])("an agent's own service %j with the patch %j gets %i", (fields, patch, status) =>
+  SecuredCluster.run(
+    async (cluster) => {
+      const via = 'client1';
+      const { Check, ...rest } = JSON.parse(JSON.stringify(fields).replaceAll('HOME', cluster.ipOf(via)));
+      const body = { Name: 'web', Port: 80, ...rest, Check: { ...Check, Interval: '5s' } };
+      await cluster.ok('PUT', 'agent/service/register', { via, body });
+      expect((await cluster.call('PATCH', 'agent/service/web', { via, body: patch })).status).toBe(status);
+    },
+    undefined,
+    { probe: () => async () => passing('') },
+  ),
+);

@@ -9,7 +9,7 @@ import { createServices } from '../../../services.ts';
 import { parseSettings } from '../../../settings.ts';
 import { ModelCluster, type Situation } from './model-cluster.ts';
 
-const CHECK = { HTTP: 'http://localhost/', Interval: '5s' };
+const CHECK = { HTTP: 'http://10.0.0.9/', Interval: '5s' };
 
 export const REQUESTS = {
   register: (ID) => ['PUT', 'service/register', { ID, Name: 'web', Address: '10.0.0.9', Check: CHECK }],

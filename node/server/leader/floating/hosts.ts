@@ -66,7 +66,7 @@ export function successors(record: FloatingRecord, hosts: readonly Host[]): Host
   return preferring((host) => homes.includes(host), preferring(fitFor(record), ranked(record, willing)));
 }
 
-/** The address of the machine whose container or systemd unit the service checks, if it has such a check. */
+/** The address of the machine to which a check ties the service, if it has such a check. */
 export function machineOf({ parts }: FloatingRecord): string | undefined {
   const part = parts.find(({ checks }) => checks.some(({ definition }) => isMachineCheck(definition)));
   return part && machineAt(part.service.Address);

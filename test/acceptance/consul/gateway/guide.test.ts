@@ -18,7 +18,7 @@ test.runIf(canRun)('the guide starts, uses and removes a gateway', async () => {
   await using reader = await startReader(consul, network.hub);
   const { examples, inserted } = await reader.follow(
     'command',
-    `curl -sSi -H "$AUTH" -X PUT $API/agent/service/register -d '{"Name": "nowhere"}'; stat -c %a gateway.env token.json`,
+    `curl -sSi -H "$AUTH" -X PUT $API/agent/service/register -d '{"Name": "nowhere", "Port": 80}'; stat -c %a gateway.env token.json`,
   );
   for (const { commands, output, printed } of examples)
     expect.soft(withoutSpace(printed), commands).toMatch(patternOf(output));

@@ -1,0 +1,122 @@
+/** Keeps a service's address and checks on the machine that its caller means, when it floats or is patched. */
+
+import { defaultPort } from '../../../shared/catalog/service-ports.ts';
+import { badRequest, ConsulError } from '../../../shared/errors.ts';
+import { identifiedChecks, idOf } from '../../../shared/instances/canonical-definition.ts';
+import { type Endpoint, movedCheck, portOf, targetOf } from '../../../shared/instances/check-targets.ts';
+import { isLocalAddress, probesLocalhost } from '../../../shared/instances/local-checks.ts';
+import {
+  examinesOwnMachine,
+  homeBound,
+  type Machine,
+  machineAt,
+  namesAddress,
+} from '../../../shared/instances/machine-checks.ts';
+import { floatingMistakes, floatingRefusal } from '../../../shared/instances/mistakes.ts';
+import type { Service } from '../../../shared/model/catalog.ts';
+import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import type { Mistake } from '../../../shared/model/instance-definition.ts';
+import type { ServicePatch } from '../../../shared/model/service-patch.ts';
+import { catalogDefinitions } from '../../rpc/endpoints.ts';
+import { isServerMember, memberLevel, SCRIPTS_TAG } from '../../rpc/server-members.ts';
+import type { HttpRequest } from '../request.ts';
+import { agentOf } from './parts.ts';
+
+/** An earlier leader would not move a service to the agent that its checks wait for. */
+const HOME_BOUND_LEVEL = 10;
+
+/** The mistakes of a floating service that its stored definition does not have. */
+export async function newMistakes(request: HttpRequest, definition: ServiceDefinition): Promise<Mistake[]> {
+  const machines = machinesOf(request);
+  const mistakes = floatingMistakes(definition, machines);
+  if (mistakes.length === 0) return [];
+  return without(mistakes, await storedFloating(request, idOf(definition)), machines);
+}
+
+/** Ties the checks of a floating service's own machine to the agent there, if there is one. */
+export function withBoundChecks(request: HttpRequest, definition: ServiceDefinition): ServiceDefinition {
+  const { Address = '', Check, Checks } = definition;
+  const bind = (check: CheckDefinition) => boundIfNeeded(request, check, Address);
+  return { ...definition, ...(Check && { Check: bind(Check) }), ...(Checks && { Checks: Checks.map(bind) }) };
+}
+
+/** The check as it is added to a floating service. @throws ConsulError 400 */
+export async function admittedCheck(
+  request: HttpRequest,
+  { Address, ID }: Service,
+  Check: CheckDefinition,
+): Promise<CheckDefinition> {
+  const mistakes = await newMistakes(request, { Name: ID, Address, Check });
+  if (mistakes.length > 0) throw badRequest(floatingRefusal(mistakes));
+  return boundIfNeeded(request, Check, Address);
+}
+
+/** @throws ConsulError 409 if a check would stay behind, or 400 if a floating service would describe the wrong machine */
+export async function requireChecksToFollow(
+  request: HttpRequest,
+  id: string,
+  patch: ServicePatch,
+): Promise<void> {
+  if (!('Address' in patch || 'Port' in patch)) return;
+  const agent = agentOf(request);
+  const floats = agent.isFloating(id) || !agent.services().has(id);
+  const before = floats ? await storedFloating(request, id) : agent.ownDefinition(id)?.Definition;
+  if (before === undefined) return;
+  const from = { Address: before.Address ?? '', Port: defaultPort(before) };
+  const merged = { ...from, ...patch };
+  const to = { Address: merged.Address ?? '', Port: merged.Port ?? 0 };
+  const left = identifiedChecks(before).find((check) => staysBehind(check, from, to, agent.address()));
+  if (left !== undefined) {
+    const text = `Check ${JSON.stringify(left.CheckID)} would stay at the former address or port. Register the service in full with PUT /v1/agent/service/register.`;
+    throw new ConsulError('conflict', 409, text);
+  }
+  const Checks = checksOf(before).map((check) => movedCheck(check, from, to) ?? check);
+  const machines = floats ? machinesOf(request) : [];
+  const mistakes = without(floatingMistakes({ Name: id, ...to, Checks }, machines), before, machines);
+  if (mistakes.length > 0) throw badRequest(floatingRefusal(mistakes));
+}
+
+/** Whether the check is aimed at the instance, and `movedCheck` cannot take it along. @param own stands in for an empty address */
+function staysBehind(check: CheckDefinition, from: Endpoint, to: Endpoint, own: string): boolean {
+  if (movedCheck(check, from, to) !== undefined) return false;
+  const target = targetOf(check);
+  if (target === undefined)
+    return namesAddress(check, from.Address) && !namesAddress(check, to.Address || own);
+  if (probesLocalhost(check) && portOf(target) === from.Port && to.Port && to.Port !== from.Port) return true;
+  const resolved = ({ Address, Port }: Endpoint) => ({ Address: Address || own, Port });
+  return movedCheck(check, resolved(from), resolved(to)) !== undefined;
+}
+
+function without(
+  mistakes: readonly Mistake[],
+  stored: ServiceDefinition | undefined,
+  machines: readonly Machine[],
+): Mistake[] {
+  const known = stored === undefined ? [] : floatingMistakes(stored, machines);
+  return mistakes.filter(({ Rule }) => !known.some((each) => each.Rule === Rule));
+}
+
+function boundIfNeeded(request: HttpRequest, check: CheckDefinition, address: string): CheckDefinition {
+  if (!examinesOwnMachine(check, address) || isLocalAddress(address)) return check;
+  const members = agentOf(request).lanMembers();
+  const hasHome = members.some((member) => member.address === machineAt(address));
+  const isSupported = members.every(
+    (member) =>
+      member.status !== 'alive' || !isServerMember(member) || memberLevel(member) >= HOME_BOUND_LEVEL,
+  );
+  return hasHome && isSupported ? homeBound(check) : check;
+}
+
+/** Includes failed and departed agents, so that a restart changes nothing. */
+function machinesOf(request: HttpRequest): Machine[] {
+  return agentOf(request)
+    .lanMembers()
+    .map(({ address, tags }) => ({ address, runsScripts: SCRIPTS_TAG in tags }));
+}
+
+async function storedFloating(request: HttpRequest, id: string): Promise<ServiceDefinition | undefined> {
+  const { config, dependencies } = request.context;
+  const options = { datacenter: config.datacenter, token: request.token(), consistency: 'default' } as const;
+  const { value } = await dependencies.backend.read(catalogDefinitions, { id, name: '' }, options);
+  return value.find(({ Source }) => Source === 'floating')?.Definition;
+}

@@ -1,0 +1,59 @@
+/** A pod that restarts at a new address, and hosts that share an ID, through a gateway in front of either product. */
+
+import Consul from 'consul';
+import { createClient } from 'proconsul/client';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type LocalCluster, startCluster } from '../../../../launch/local-cluster.ts';
+import { findConsul } from '../../../e2e/tools.ts';
+
+const program = findConsul();
+
+describe.each([['Proconsul'], ...(program ? [['Consul', program]] : [])])(
+  'in front of %s',
+  (_, consul = undefined) => {
+    let cluster: LocalCluster;
+    let npm: Consul;
+    const addressesOf = async (name) =>
+      (await cluster.call(cluster.servers[0], `catalog/service/${name}`))
+        .map((each) => each.ServiceAddress)
+        .sort();
+
+    beforeAll(async () => {
+      cluster = await startCluster({ consul, servers: 1, clients: 1 });
+      npm = new Consul({ host: '127.0.0.1', port: cluster.firstGateway.port });
+    });
+    afterAll(async () => {
+      npm?.destroy();
+      await cluster?.stop();
+    });
+
+    test("a pod that uses Consul's npm client replaces its predecessor after a failure, or with an ID", async () => {
+      const register = (address, fields = {}) =>
+        npm.agent.service.register({ name: 'pod', address, port: 80, check: { ttl: '1h' }, ...fields });
+      await register('192.0.2.1');
+      await npm.agent.check.pass('service:pod');
+      await expect(register('192.0.2.2')).rejects.toThrow('set "ID": "pod"');
+      await npm.agent.check.fail({ id: 'service:pod', note: 'crashed' });
+      await register('192.0.2.2');
+      await npm.agent.check.pass('service:pod');
+      await register('192.0.2.3', { id: 'pod' });
+      await expect.poll(() => addressesOf('pod')).toEqual(['192.0.2.3']);
+    });
+
+    test("a pod that uses Proconsul's client is never refused", async () => {
+      const client = createClient({ address: cluster.firstGateway.url });
+      await using _former = await client.register({ Name: 'own', Address: '192.0.2.1', Port: 80 });
+      await using _next = await client.register({ Name: 'own', Address: '192.0.2.2', Port: 80 });
+      await expect.poll(() => addressesOf('own')).toEqual(['192.0.2.1', '192.0.2.2']);
+    });
+
+    test('a write that could mean either host is refused', async () => {
+      for (const [i, agent] of cluster.agents.entries())
+        await cluster.call(agent, 'agent/service/register', { Name: 'web', Address: `192.0.2.${i}` });
+      await expect.poll(() => addressesOf('web')).toHaveLength(2);
+      await expect(npm.agent.service.deregister('web')).rejects.toThrow('Ambiguous write');
+      await expect(npm.agent.maintenance(true)).rejects.toThrow('Ambiguous write');
+      expect(await addressesOf('web')).toHaveLength(2);
+    });
+  },
+);

@@ -1,0 +1,93 @@
+/**
+ * Floating services that refer to the machine of their agent.
+ *
+ * @module-tag long
+ */
+
+import { expect, test } from 'vitest';
+import { passing } from '../../../node/agent/checks/types.ts';
+import { NODES, SecuredCluster } from './cluster.ts';
+import { createTeams } from './teams.ts';
+
+const REGISTER = 'agent/service/register';
+const Check = { TCP: 'localhost:80', Interval: '5s' };
+const ELSEWHERE = '192.0.2.1';
+
+/** A check's output is the agent that ran it. */
+function run(scenario) {
+  const withTeam = async (cluster) => {
+    const token = (await createTeams(cluster)).a.SecretID;
+    const put = async (path, body, call = {}) =>
+      (await cluster.call('PUT', path, { token, body, ...call })).status;
+    const register = (fields, query = '', call = {}) =>
+      put(REGISTER + query, { ID: 'web', Name: 'a-web', Port: 80, ...fields }, call);
+    const patch = async (body) => (await cluster.call('PATCH', 'agent/service/web', { token, body })).status;
+    const reaches = (expected) =>
+      cluster.eventually(
+        async () => expect(await cluster.ok('GET', 'health/checks/a-web')).toMatchObject([expected]),
+        90_000,
+      );
+    await scenario({ cluster, patch, put, reaches, register });
+  };
+  return SecuredCluster.run(withTeam, undefined, { probe: (node) => async () => passing(node) });
+}
+
+test('every way to describe the wrong machine is refused', () =>
+  run(async ({ cluster, patch, put, register }) => {
+    expect([await register({}), await register({ Address: ELSEWHERE, Check })]).toEqual([400, 400]);
+    expect(await register({}, '?cas=0&strict')).toBe(400);
+    expect(await cluster.ok('GET', 'catalog/service/a-web')).toEqual([]);
+    expect(await register({ Port: 0, Check: { TTL: '1h' } })).toBe(200);
+    expect([await patch({ Port: 80 }), await patch({ Port: 80, Address: ELSEWHERE })]).toEqual([400, 200]);
+    expect(await patch({ Address: null })).toBe(400);
+    expect(await put('agent/check/register', { Name: 'more', ServiceID: 'web', ...Check })).toBe(400);
+  }));
+
+test.each(NODES)("an agent's own service on %s is updated in place", (via) =>
+  run(async ({ reaches, register }) => {
+    expect([await register({}, '', { via }), await register({ Check })]).toEqual([200, 200]);
+    await reaches({ Output: via });
+  }),
+);
+
+test('a restored service keeps running, and can be registered again and edited, but gains no other mistake', () =>
+  run(async ({ patch, reaches, register }) => {
+    const stored = { Address: ELSEWHERE, Check };
+    expect([await register(stored, '?cas=0'), await register({ ...stored, Tags: ['again'] })]).toEqual([
+      200, 200,
+    ]);
+    expect([await patch({ Address: '192.0.2.2' }), await register({ Check })]).toEqual([200, 400]);
+    await reaches({ Status: 'passing' });
+  }));
+
+test.each(['client1', 'server2'])(
+  'a check of localhost runs only on %s, whose address the service has',
+  (home) =>
+    run(async ({ cluster, patch, reaches, register }) => {
+      const fields = { Address: cluster.ipOf(home), Check };
+      expect(await register(fields)).toBe(200);
+      await reaches({ Node: home, Output: home });
+      expect(await patch({ Address: ELSEWHERE })).toBe(400);
+      expect(await cluster.runDoctor('gateway')).not.toContain('localhost');
+      expect(JSON.stringify(await cluster.ok('GET', 'internal/proconsul/definitions'))).not.toContain(
+        'IsHomeBound',
+      );
+
+      cluster.kill(home);
+      const waiting = { Status: 'critical', Output: expect.stringContaining('Only the agent at') };
+      await reaches(waiting);
+      await cluster.restore(await cluster.save());
+      expect(await register(fields)).toBe(200);
+      await cluster.sleep(30_000);
+      await reaches(waiting);
+      await cluster.restart(home);
+      await reaches({ Node: home, Output: home });
+    }),
+);
+
+test('a service that an earlier gateway sends to another agent moves to its machine', () =>
+  run(async ({ cluster, reaches, register }) => {
+    const call = { via: 'client2', headers: ['X-Proconsul-Floating', '1'] };
+    expect(await register({ Address: cluster.ipOf('client1'), Check }, '', call)).toBe(200);
+    await reaches({ Node: 'client1', Output: 'client1' });
+  }));
