@@ -15,6 +15,8 @@ const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 
 let pool: LocalCluster;
 let consul: Consul;
+/** Names an agent, as writes to a whole node must. */
+let named: Consul;
 
 beforeAll(async () => {
   pool = await startSecuredCluster({ servers: 1, clients: 1 });
@@ -24,9 +26,12 @@ beforeAll(async () => {
     port: pool.firstGateway.port,
     headers: { 'x-consul-token': TOKENS.management },
   });
+  const headers = { 'x-consul-token': TOKENS.management, 'x-proconsul-node': 'client1' };
+  named = new Consul({ host: '127.0.0.1', port: pool.firstGateway.port, headers });
 });
 afterAll(async () => {
   consul?.destroy();
+  named?.destroy();
   await pool?.stop();
 });
 
@@ -128,7 +133,7 @@ describe('agent, catalog and health', () => {
   });
 
   test('registers and removes a node check', async () => {
-    await consul.agent.check.register({ name: 'disk', ttl: '600s', timeout: '1s', notes: 'free space' });
+    await named.agent.check.register({ name: 'disk', ttl: '600s', timeout: '1s', notes: 'free space' });
     await consul.agent.check.pass('disk');
     const check = await eventually(
       async () => (await consul.health.state('passing')).find(({ CheckID }) => CheckID === 'disk'),
@@ -140,7 +145,7 @@ describe('agent, catalog and health', () => {
     expect(Object.keys(await consul.agent.checks())).not.toContain('disk');
   });
 
-  test('puts a service and every agent in and out of maintenance', async () => {
+  test('puts a service and an agent in and out of maintenance', async () => {
     await consul.agent.service.maintenance({ id: 'web-1', enable: true, reason: 'new disk' });
     expect((await consul.agent.checks())['_service_maintenance:web-1']).toMatchObject({
       Status: 'critical',
@@ -149,15 +154,15 @@ describe('agent, catalog and health', () => {
     await consul.agent.service.maintenance({ id: 'web-1', enable: false });
     expect(Object.keys(await consul.agent.checks())).not.toContain('_service_maintenance:web-1');
 
-    await consul.agent.maintenance({ enable: true, reason: 'move' });
+    await named.agent.maintenance({ enable: true, reason: 'move' });
     expect((await consul.agent.checks())._node_maintenance).toMatchObject({ Notes: 'move' });
     const inMaintenance = await eventually(async () => {
       const critical = await consul.health.state('critical');
       const nodes = critical.filter(({ CheckID }) => CheckID === '_node_maintenance').map(({ Node }) => Node);
-      return nodes.length === 2 ? nodes.sort() : undefined;
-    }, 'both nodes in maintenance');
-    expect(inMaintenance).toEqual(['client1', 'server1']);
-    await consul.agent.maintenance(false);
+      return nodes.length > 0 ? nodes : undefined;
+    }, 'the node in maintenance');
+    expect(inMaintenance).toEqual(['client1']);
+    await named.agent.maintenance(false);
     expect(Object.keys(await consul.agent.checks())).not.toContain('_node_maintenance');
   });
 

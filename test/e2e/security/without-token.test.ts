@@ -174,7 +174,9 @@ function isEmptyResponse(text: string): boolean {
   const isEmptyValue = (value: unknown): boolean =>
     typeof value === 'object' && value !== null ? Object.values(value).every(isEmptyValue) : !value;
   try {
-    return text === '' || isEmptyValue(JSON.parse(text));
+    // A gateway without a token reads the state of a migration from the holders of the service `consul`.
+    const withoutMigration = (key, value) => (key === 'Migration' && value === 'none' ? undefined : value);
+    return text === '' || isEmptyValue(JSON.parse(text, withoutMigration));
   } catch {
     return false;
   }

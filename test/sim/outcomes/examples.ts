@@ -7,6 +7,8 @@ export interface Example {
   /** The values of the path's parameters, in order. */
   readonly path?: readonly string[];
   readonly query?: string;
+  /** The agent to name, if a gateway needs one. */
+  readonly node?: string;
   readonly body?: unknown;
 }
 
@@ -71,9 +73,9 @@ const withVersions =
 
 /** A write without an entry is sent with an empty object, and its name as each path parameter. */
 export const EXAMPLES: Readonly<Record<string, Prepare>> = {
-  agentMaintenance: () => ({ query: 'enable=false' }),
+  agentMaintenance: () => ({ query: 'enable=false', node: 'client1' }),
   agentServiceRegister: (_, name) => ({ body: service(name) }),
-  agentServicePatch: withService((name) => ({ path: [name], body: { Port: 2 } })),
+  agentServicePatch: withService((name) => ({ path: [name], query: 'move-checks', body: { Port: 2 } })),
   agentServiceDeregister: withService((name) => ({ path: [name] })),
   agentServiceMaintenance: withService((name) => ({ path: [name], query: 'enable=true' })),
   agentServiceRecheck: withService((name) => ({ path: [name] })),

@@ -67,7 +67,7 @@ async function requestFor(cluster, name, { method, path }) {
   return {
     method,
     target: example.query === undefined ? target : `${target}?${example.query}`,
-    headers: ['X-Consul-Token', MANAGEMENT],
+    headers: ['X-Consul-Token', MANAGEMENT, ...(example.node ? ['X-Proconsul-Node', example.node] : [])],
     body: JSON.stringify(example.body),
   };
 }
@@ -157,10 +157,10 @@ test('a deregistration that only one of two agents received names the other', as
       method === 'PUT' && url.includes(`//${cluster.ipOf('client2')}:`) ? fail('not-sent')() : send();
     const { status, headers } = await cluster.call('PUT', 'agent/service/deregister/web');
     hook.intercept = undefined;
-    await settle(cluster);
-    expect(NODES.filter((node) => cluster.agent(node).local.services().has('web'))).toEqual(['client2']);
+    const holders = () => NODES.filter((node) => cluster.agent(node).local.services().has('web'));
+    await cluster.eventually(() => expect(holders()).toEqual([]), 200_000);
     expect(status).toBe(200);
-    expect(headers).toContainEqual(expect.stringMatching(/unreachable.*: client2$/));
+    expect(headers).toContainEqual(expect.stringMatching(/drop the service when they return.*: client2$/));
   };
   await SecuredCluster.run(scenario, undefined, { gatewaySettings: { GATEWAY_RETRY_DEADLINE: '0s' } });
 });

@@ -218,16 +218,13 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
     expect(gateway.process.output().match(/using \d/g)).toHaveLength(1);
   });
 
-  test('the same ID on several hosts is not refused', async () => {
+  test('the same ID on several hosts is refused', async () => {
     await using gateway = await startGateway(cluster, STANDALONE);
     for (const agent of [healthy, failing])
       await cluster.call(agent, 'agent/service/register', { Name: 'exporter', Port: 9100 });
     for (const path of ['register', 'maintenance/exporter?enable=true', 'deregister/exporter']) {
       const reply = await gateway.put(`agent/service/${path}`, { Name: 'exporter', Port: 9100 });
-      expect([reply.status, warningsOf(reply)]).toEqual([
-        200,
-        expect.stringContaining('several agents have'),
-      ]);
+      expect([reply.status, reply.text]).toEqual([400, expect.stringContaining('several agents have')]);
     }
   });
 

@@ -22,9 +22,7 @@ test.runIf(canRun)('the guide starts, uses and removes a gateway', async () => {
   );
   for (const { commands, output, printed } of examples)
     expect.soft(withoutSpace(printed), commands).toMatch(patternOf(output));
-  expect(inserted).toMatch(
-    /^X-Proconsul-Warning: no address, so it resolves to whichever agent.*^600\n600$/ms,
-  );
+  expect(inserted).toMatch(/^HTTP\/1.1 400 .*a port without an address.*600\n600$/ms);
   expect(await reader.shell('cat gateway.log')).toContain('using 3 of 3 Consul agents');
   expect(await reader.shell('consul acl token list; consul acl policy list')).not.toContain('proconsul');
 });

@@ -7,6 +7,8 @@ import { type LocalCluster, startCluster } from '../../../../launch/local-cluste
 import { findConsul } from '../../../e2e/tools.ts';
 
 const program = findConsul();
+/** The npm client puts only a short body in its error's message. */
+const refusal = (text) => ({ response: { body: expect.stringContaining(text) } });
 
 describe.each([['Proconsul'], ...(program ? [['Consul', program]] : [])])(
   'in front of %s',
@@ -32,7 +34,7 @@ describe.each([['Proconsul'], ...(program ? [['Consul', program]] : [])])(
         npm.agent.service.register({ name: 'pod', address, port: 80, check: { ttl: '1h' }, ...fields });
       await register('192.0.2.1');
       await npm.agent.check.pass('service:pod');
-      await expect(register('192.0.2.2')).rejects.toThrow('set "ID": "pod"');
+      await expect(register('192.0.2.2')).rejects.toMatchObject(refusal('set "ID": "pod"'));
       await npm.agent.check.fail({ id: 'service:pod', note: 'crashed' });
       await register('192.0.2.2');
       await npm.agent.check.pass('service:pod');
@@ -51,8 +53,8 @@ describe.each([['Proconsul'], ...(program ? [['Consul', program]] : [])])(
       for (const [i, agent] of cluster.agents.entries())
         await cluster.call(agent, 'agent/service/register', { Name: 'web', Address: `192.0.2.${i}` });
       await expect.poll(() => addressesOf('web')).toHaveLength(2);
-      await expect(npm.agent.service.deregister('web')).rejects.toThrow('Ambiguous write');
-      await expect(npm.agent.maintenance(true)).rejects.toThrow('Ambiguous write');
+      await expect(npm.agent.service.deregister('web')).rejects.toMatchObject(refusal('Ambiguous write'));
+      await expect(npm.agent.maintenance(true)).rejects.toMatchObject(refusal('Ambiguous write'));
       expect(await addressesOf('web')).toHaveLength(2);
     });
   },

@@ -99,9 +99,11 @@ def maintenance():
     assert c.agent.service.maintenance("py-web-1", "true", "paint it")
     assert c.agent.checks()["_service_maintenance:py-web-1"]["Notes"] == "paint it"
     assert c.agent.service.maintenance("py-web-1", "false")
-    assert c.agent.maintenance("true", "node too")
+    named = connect()
+    named.http.session.headers["X-Proconsul-Node"] = "client1"
+    assert named.agent.maintenance("true", "node too")
     assert c.agent.checks()["_node_maintenance"]["Notes"] == "node too"
-    assert c.agent.maintenance("false")
+    assert named.agent.maintenance("false")
     assert "_node_maintenance" not in c.agent.checks()
     step("maintenance")
 
