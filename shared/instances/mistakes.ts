@@ -51,7 +51,7 @@ export function floatingMistakes(definition: ServiceDefinition, machines: readon
   const homes = machines.filter(({ address }) => address === machineAt(Address));
   const bound = checksOf(definition).filter((check) => examinesOwnMachine(check, Address));
   const homeless = homes.length === 0 ? bound : [];
-  const noAgent = `no agent has the address ${quoted(Address)}`;
+  const noAgent = Address === '' ? 'it has no address' : `no agent has the address ${quoted(Address)}`;
   const atAgent =
     'set Address to the IP address of the agent on that machine, or register the service at that agent';
   const found = {

@@ -54,8 +54,11 @@ export async function guardSharedId(context: Context, call: IdCall, location: Lo
       remedy: 'Remove one with the command that "proconsul doctor" prints.',
       candidates: [],
     });
-  // A dead host sends no heartbeats.
-  const mayBeMeant = ({ node }: Described) => node.isAlive || call.action !== 'heartbeat';
+  // Live agents distinguish case, and a dead host sends no heartbeats.
+  const mayBeMeant = ({ instance, node }: Described) =>
+    node.isAlive
+      ? call.kind === 'check' || (instance?.ID ?? call.id) === call.id
+      : call.action !== 'heartbeat';
   if (call.request.kind.isRead || visibleHolders(location).filter(mayBeMeant).length < 2) return undefined;
   const holders = await described(context, call, location);
   const candidates = await writable(context, call, holders.filter(mayBeMeant));

@@ -102,7 +102,7 @@ describe('services', () => {
   test('an empty list shows the command that registers a service', async () => {
     const page = await showPage(<Services />);
     await page.respond('/v1/internal/ui/services', []);
-    expect(page.text()).toContain(`curl -X PUT --data '{"Name":"web"`);
+    expect(page.text()).toContain(`curl -X PUT --data '{"ID":"web-1","Name":"web"`);
     expect(page.text()).toContain('http://h:1/v1/agent/service/register');
   });
 });

@@ -241,7 +241,8 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     isService ? instanceOn(node).ID : tables.checks.get(compoundKey(node, key))?.CheckID;
   const all = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
   // Agents distinguish IDs by case, so an exact match takes precedence over the placement.
-  const exact = placed === undefined ? [] : all.filter((node) => idOn(node) === id);
+  // The caller can compare a service's spelling itself, but not a check's.
+  const exact = isOtherCase || (placed && !isService) ? all.filter((node) => idOn(node) === id) : [];
   const nodes = exact.length > 0 ? exact : all;
   const carrier = exact.length > 0 && isOtherCase ? undefined : placed?.node;
   const LeftBehind = (isService ? nodes : []).flatMap((node) => {

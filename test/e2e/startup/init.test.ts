@@ -73,6 +73,7 @@ describe.skipIf(!canUseNamespaces())('a secured cluster', () => {
       '--data',
       JSON.stringify({
         Name: 'web',
+        Address: serverAddress(0),
         Port: 80,
         Check: { TCP: `${serverAddress(0)}:8300`, Interval: '1s', Timeout: '1s' },
       }),

@@ -42,7 +42,7 @@ describe.each(DIRECTIONS)('when the %s between the gateway and an agent stop arr
   );
 
   const register = (cluster, Port) =>
-    cluster.ok('PUT', 'agent/service/register', { body: { Name: 'web', Port } });
+    cluster.ok('PUT', 'agent/service/register', { body: { Name: 'web', Address: '192.0.2.1', Port } });
   const deregister = (cluster) => cluster.ok('PUT', 'agent/service/deregister/web');
   const instances = async (cluster) =>
     (await cluster.ok('GET', 'catalog/service/web')).map(({ Node, ServicePort }) => [Node, ServicePort]);

@@ -135,7 +135,12 @@ class History {
 
   async start(): Promise<void> {
     // The interval is too long for the script ever to run.
-    const body = { Name: 'job', Check: { Args: ['true'], Interval: '1000000h', Status: 'passing' } };
+    const Address = '192.0.2.99';
+    const body = {
+      Name: 'job',
+      Address,
+      Check: { Args: ['true', Address], Interval: '1000000h', Status: 'passing' },
+    };
     await this.#cluster.ok('PUT', 'agent/service/register', { via: 'client1', headers: FLOATING, body });
     for (const [i, id] of IDS.entries())
       await this.#call({

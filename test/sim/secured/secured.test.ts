@@ -245,7 +245,11 @@ describe('the assigned agent', () => {
   );
 
   scenario('says why it cannot run a check', async ({ cluster, expectInstances, place }) => {
-    await place({ ...PAY, Check: { Args: ['true'], Interval: '1000000h', Status: 'passing' } });
+    await place({
+      ...PAY,
+      Address: '192.0.2.1',
+      Check: { Args: ['true', '192.0.2.1'], Interval: '1000000h', Status: 'passing' },
+    });
     cluster.kill('client1');
     await expectInstances(['client2 critical']);
     const [check] = await cluster.ok<HealthCheck[]>('GET', 'health/checks/a-pay');
