@@ -48,7 +48,7 @@ export const BUGS: readonly TimerBug[] = [
     'any-write-renews',
     /passing instead of critical|too late/,
     'agent/floating/apply-placement.ts',
-    '!isDeepStrictEqual(before.definition, runs)',
+    '!isDeepStrictEqual(probeOf(before.definition), probeOf(runs))',
     'true',
   ),
 ];
