@@ -182,6 +182,14 @@ groups:
           summary: 'The newest backup that loaded is {{ $value | humanizeDuration }} old.'
           description: Check the leader's log, its `snapshot_agent` settings and the free space of the destination.
 
+      - alert: ProconsulKubernetesSyncStopped
+        expr: max(consul_kubernetes_unconfirmed) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No syncer confirms the health of {{ $value }} instances from Kubernetes.'
+          description: After ten minutes their checks become warning, which removes them from ?passing reads. Start the syncer, or read its log; see docs/guides/kubernetes-sync.md.
+
       - alert: ProconsulDatacenterFailed
         expr: max by (remote) (consul_wan_alive_servers) == 0
         for: 2m

@@ -3,6 +3,7 @@
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { messageOf, refused } from '../../shared/errors.ts';
+import { DOCKER_OWNER, OWNER_KEY } from '../../shared/instances/canonical-definition.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
@@ -227,6 +228,18 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         const token = () => config.docker.token || tokens.configFileServiceRegistration;
         const parts = { config, env, metrics, local, token, callers: core.callers };
         stops.push(startDockerRegistration({ ...parts, log: log.named('docker') }));
+      } else if (
+        local
+          .services()
+          .values()
+          .some(({ Meta }) => Meta?.[OWNER_KEY] === DOCKER_OWNER)
+      ) {
+        const { removeLeftovers } = await import('./sources/docker/docker.ts');
+        await removeLeftovers(
+          local,
+          config.docker.token || tokens.configFileServiceRegistration,
+          log.named('docker'),
+        );
       }
       if (autoEncrypt === undefined) for (const joiner of joiners) joiner.startRetrying(options.onFatal);
       if (config.isServer && config.autoEncrypt.allowTls)

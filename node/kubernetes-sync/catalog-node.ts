@@ -3,6 +3,8 @@
 import { batches, MAX_TXN_LENGTH, MAX_TXN_OPERATIONS } from '../../shared/catalog/transaction-batches.ts';
 import { pathSegment } from '../../shared/client/calls.ts';
 import { withTimeout } from '../../shared/client/resource.ts';
+import type { Unconfirmed } from '../../shared/health/syncer-lock.ts';
+import { READINESS_CHECK_TYPE } from '../../shared/health/unknown-health.ts';
 import { OWNER_KEY } from '../../shared/instances/canonical-definition.ts';
 import type { HealthCheck, NodeWithServiceList, Service } from '../../shared/model/catalog.ts';
 import { isSameCheck, isSameService } from '../agent/local/same.ts';
@@ -12,7 +14,6 @@ import { transact } from '../cli-runtime/transactions.ts';
 import { type CatalogInstance, SOURCE_META, type SyncScope } from './kubernetes-instances.ts';
 
 export const REQUEST_TIMEOUT_MS = 30_000;
-const READINESS = 'kubernetes-readiness';
 
 export interface CatalogEntry extends Entry {
   readonly service: Service;
@@ -37,6 +38,9 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
   #entries = new Map<string, CatalogEntry>();
   /** Pairs that have been found equal, which most are in every pass. */
   readonly #matches = new WeakMap<CatalogEntry, CatalogInstance>();
+  /** The instances that the last pass has left passing against its will. */
+  #outdated: readonly string[] = [];
+  #isFiltered = false;
 
   constructor(client: ApiClient, scope: SyncScope, term: Term) {
     this.#client = client;
@@ -47,7 +51,7 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
   async read(mayBeCached: boolean): Promise<Iterable<CatalogEntry>> {
     if (mayBeCached) return this.#entries.values();
     const { node, owner } = this.#scope;
-    const [listing, checks] = await Promise.all([
+    const [{ value: listing, isPartial }, { value: checks }] = await Promise.all([
       this.#get<NodeWithServiceList | null>('/v1/catalog/node-services'),
       this.#get<HealthCheck[]>('/v1/health/node'),
     ]);
@@ -55,9 +59,10 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
       throw new Error(
         `the node ${node} belongs to an agent, which would remove the instances: choose another -node`,
       );
+    this.#isFiltered = isPartial;
     if (!listing?.Node) await this.#createNode();
     const readiness = Map.groupBy(
-      checks.filter(({ Type }) => Type === READINESS),
+      checks.filter(({ Type }) => Type === READINESS_CHECK_TYPE),
       ({ ServiceID }) => ServiceID,
     );
     this.#entries = new Map(
@@ -90,6 +95,9 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
         .filter(({ CheckID }) => CheckID !== check?.CheckID)
         .map((obsolete) => ({ Check: { Verb: 'delete', Check: obsolete } })),
     ]);
+    this.#outdated = [...refusals.keys()].flatMap(({ present, wanted }) =>
+      present && wanted.check?.Status === 'critical' ? present.id : [],
+    );
     for (const write of writes) {
       const { id, service, check } = write.wanted;
       if (!refusals.has(write))
@@ -102,19 +110,31 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
     const refusals = await this.#commit(entries, ({ service: { ID, Service } }) => [
       { Service: { Verb: 'delete', Node: this.#scope.node, Service: { ID, Service } } },
     ]);
+    this.#outdated = [...this.#outdated, ...refusals.keys().map(({ id }) => id)];
     for (const entry of entries) if (!refusals.has(entry)) this.#entries.delete(entry.id.toLowerCase());
     return refusals;
   }
 
-  async #get<T>(path: string): Promise<T> {
-    const { value } = await this.#inTime((signal) =>
-      this.#client.read<T>(
-        `${path}/${pathSegment(this.#scope.node)}`,
-        {},
-        { consistency: 'consistent', signal },
-      ),
+  /** What the last complete pass cannot vouch for. */
+  unconfirmed(): Unconfirmed {
+    const IDs = this.#outdated;
+    if (!this.#isFiltered) return { IDs };
+    return {
+      IDs,
+      OnlyServices: [...new Set(this.#entries.values().map(({ service }) => service.Service))].sort(),
+    };
+  }
+
+  async #get<T>(path: string): Promise<{ value: T; isPartial: boolean }> {
+    const { bytes, headers } = await this.#inTime((signal) =>
+      this.#client.send({
+        method: 'GET',
+        path: `${path}/${pathSegment(this.#scope.node)}`,
+        options: { consistency: 'consistent', signal },
+      }),
     );
-    return value;
+    const isPartial = headers.get('x-consul-results-filtered-by-acls') === 'true';
+    return { value: JSON.parse(Buffer.from(bytes).toString()), isPartial };
   }
 
   async #createNode(): Promise<void> {

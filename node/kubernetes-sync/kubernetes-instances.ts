@@ -3,6 +3,7 @@
 import { hash } from 'node:crypto';
 import { MAX_PAIRS, metadataProblem } from '../../shared/catalog/metadata.ts';
 import { parseBool } from '../../shared/formats/parse-bool.ts';
+import { READINESS_CHECK_TYPE } from '../../shared/health/unknown-health.ts';
 import { OWNER_KEY } from '../../shared/instances/canonical-definition.ts';
 import {
   BLANK_CHECK,
@@ -337,7 +338,7 @@ function podInstance(
     Node: catalogNode,
     CheckID: `${template.namespace}/${instance.id}`,
     Name: 'Kubernetes Readiness Check',
-    Type: 'kubernetes-readiness',
+    Type: READINESS_CHECK_TYPE,
     Status: state === 'ready' ? 'passing' : 'critical',
     Output: `The endpoint is ${state}`,
     ServiceID: instance.id,

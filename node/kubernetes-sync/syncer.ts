@@ -1,10 +1,12 @@
 /** One replica of the Kubernetes syncer: a standby until it holds the lock, and then the writer. */
 
 import { hostname } from 'node:os';
+import { LOCK_FLAGS } from '../../shared/catalog/lock-flags.ts';
 import { acquireLock, type Lock } from '../../shared/client/lock.ts';
 import { withTimeout } from '../../shared/client/resource.ts';
 import { pause, sleep } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { lockValue, type Unconfirmed } from '../../shared/health/syncer-lock.ts';
 import { failureLog, Reconciler } from '../agent/sources/reconciler.ts';
 import type { ApiClient } from '../cli-runtime/api-client.ts';
 import { CatalogNode, REQUEST_TIMEOUT_MS } from './catalog-node.ts';
@@ -67,7 +69,7 @@ async function standBy(syncer: Syncer, stopped: AbortSignal): Promise<Lock | und
       keepProbing().catch((error: unknown) => attempt.abort(error));
       // Every write checks the session, so the next writer need not wait out a lock delay.
       const options = {
-        value: hostname(),
+        value: lockValue(hostname(), { All: true }),
         lockDelayMs: 0,
         signal,
         onError: () => status.registryErrors.add(),
@@ -118,10 +120,12 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
   let failure: string | undefined;
   status.obstacle = () =>
     collections.find((each) => each.failure)?.failure ?? failure ?? (hasSynced ? undefined : 'listing');
+  const target = new CatalogNode(catalogClient, scope, { key: lockKey, session: lock.session, signal });
+  const announce = announcer(syncer, lock, signal);
   const reconciler = new Reconciler({
     env,
     log,
-    target: new CatalogNode(catalogClient, scope, { key: lockKey, session: lock.session, signal }),
+    target,
     desired: () =>
       services.objects &&
       slices.objects &&
@@ -135,6 +139,7 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
       if (!hasSynced) log.info('the catalog is in sync', { ...result });
       hasSynced = true;
       failure = undefined;
+      announce(target.unconfirmed());
       status.instances.set(result.instances);
       status.problems.set(result.problems);
       status.written.add(result.written);
@@ -142,6 +147,7 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
     },
     onFailure(reason) {
       failure = reason;
+      announce({ All: true });
       status.registryErrors.add();
     },
   });
@@ -152,4 +158,35 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
   const following = collections.map((each) => each.follow(signal, () => reconciler.wake(), onFailure));
   await Promise.all([reconciler.run(signal), ...following]);
   return messageOf(signal.reason);
+}
+
+/** @returns a function that stores in the lock what the writer cannot confirm. The next pass repeats a write that has failed. */
+function announcer(
+  { env, lockClient, lockKey, status }: Syncer,
+  { session }: Lock,
+  term: AbortSignal,
+): (unconfirmed: Unconfirmed) => void {
+  let stored: string | undefined;
+  let wanted = '';
+  let isSending = false;
+  const send = async (): Promise<void> => {
+    while (stored !== wanted) {
+      const value = wanted;
+      stored = undefined;
+      await withTimeout(env.clock, REQUEST_TIMEOUT_MS, term, (signal) =>
+        lockClient.kv.put(lockKey, value, { flags: LOCK_FLAGS, acquire: session, signal }),
+      );
+      stored = value;
+    }
+  };
+  return (unconfirmed) => {
+    wanted = lockValue(hostname(), unconfirmed);
+    if (term.aborted || isSending || stored === wanted) return;
+    isSending = true;
+    void send()
+      .catch(() => status.registryErrors.add())
+      .finally(() => {
+        isSending = false;
+      });
+  };
 }

@@ -61,6 +61,11 @@ const BROKEN_LINKS = gauge(
   'checks',
   'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree`, `gateway-unreachable` or `leader-unreachable`. 0, without labels, if there are none. Reported only by the leader.',
 );
+const UNCONFIRMED = gauge(
+  'kubernetes.unconfirmed',
+  'instances',
+  'Instances from Kubernetes that are not critical, and whose status no syncer confirms. Reported only by the leader.',
+);
 const NODES = withLegacyName(gauge('state.nodes', 'nodes', 'Nodes in the catalog.'));
 const INSTANCES = withLegacyName(
   gauge('state.service_instances', 'instances', 'Instances of services in the catalog.'),
@@ -136,6 +141,7 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
     setOrClear(healthy, report === undefined ? undefined : Number(report.Healthy));
     setOrClear(tolerance, report?.FailureTolerance);
     setOrClear(sessions, duties()?.timedSessions);
+    setOrClear(registry.gauge(UNCONFIRMED), duties()?.unconfirmed.count);
     const earlier = brokenLinks;
     brokenLinks = new Set();
     for (const { Checks, Kind: kind, Node: node } of duties()?.floating.findings() ?? []) {

@@ -5,12 +5,13 @@ import type { UnknownHealth } from '../model/unknown-health.ts';
 
 export const UNKNOWN_HEALTH_PATH = '/v1/internal/ui/unknown-health';
 
-/** The `Type` of the placeholder for a check whose file was deleted. */
+/** The `Type` of the placeholder for a check whose file was deleted, on agents before 0.11.0. It keeps the last status. */
 export const LOST_CHECK_TYPE = 'lost';
 
 /** A syncer's instances have this owner, and its writer holds this lock, each followed by the cluster's name. */
 export const SYNCER_OWNER_PREFIX = 'source:kubernetes/';
 export const SYNCER_LOCK_PREFIX = 'proconsul/sync/kubernetes/';
+export const READINESS_CHECK_TYPE = 'kubernetes-readiness';
 
 export function reasonText({ Node, Reason, Subject }: UnknownHealth): string {
   switch (Reason) {
@@ -19,7 +20,7 @@ export function reasonText({ Node, Reason, Subject }: UnknownHealth): string {
     case 'check-file':
       return `the file of check ${JSON.stringify(Subject)} is missing on ${Node}`;
     case 'syncer':
-      return `no syncer writes the Kubernetes cluster ${JSON.stringify(Subject)}`;
+      return `no syncer confirms it for the Kubernetes cluster ${JSON.stringify(Subject)}`;
     default:
       return Reason satisfies never;
   }

@@ -9,7 +9,7 @@ export const UnknownHealth = struct(
     Service: text(),
     ServiceIDs: listOf(text()),
     Reason: choice(
-      'Heartbeats wait for a gateway, a check has lost its file, or no Kubernetes syncer runs.',
+      'Heartbeats wait for a gateway, a check has lost its file, or no Kubernetes syncer confirms the instances.',
       'gateway',
       'check-file',
       'syncer',

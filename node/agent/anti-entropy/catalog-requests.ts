@@ -16,7 +16,7 @@ import {
   catalogReportChecks,
   floatingResults,
 } from '../../rpc/endpoints.ts';
-import { adoptLastStatuses, isPlaceholder } from '../local/damaged-checks.ts';
+import { identifyDamagedChecks, isPlaceholder } from '../local/damaged-checks.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
 import { sendChecks } from '../local/maintenance.ts';
 import { isSameNode } from '../local/same.ts';
@@ -90,7 +90,7 @@ export class CatalogRequests {
       ({ ID, Service: name }) => (state.services().get(ID)?.Service ?? name) !== name,
     );
     this.#misnamed = new Set(misnamed.map(({ ID }) => ID));
-    adoptLastStatuses(state, remote.checks);
+    identifyDamagedChecks(state, remote.checks);
     return remote;
   }
 

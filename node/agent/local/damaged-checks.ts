@@ -1,10 +1,6 @@
-/**
- * Replaces each check whose file is damaged with a critical one. Without it, the instance would count as healthy. A file
- * may have been deleted on purpose, so its placeholder keeps the last known status instead.
- */
+/** Replaces each check whose file is damaged or missing with a critical one. Without it, the instance would count as healthy. */
 
 import { basename } from 'node:path';
-import { LOST_CHECK_TYPE } from '../../../shared/health/unknown-health.ts';
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES } from '../../../shared/model/catalog.ts';
 import type { Label } from '../manifest/format.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from './local-state.ts';
@@ -37,17 +33,11 @@ export function placeholdersFor(
       ...BLANK_CHECK,
       ...NO_INDEXES,
       CheckID: id,
-      Name: 'Damaged check',
+      Name: isLost ? 'Lost check' : 'Damaged check',
       Status: 'critical',
-      Output: `The file ${file} is damaged. Register this check again, or deregister it.`,
+      Output: `The file ${file} is ${isLost ? 'missing' : 'damaged'}. Register this check again, or deregister it.`,
       ServiceID: serviceId,
       Type: PLACEHOLDER_TYPE,
-      ...(isLost && {
-        Name: 'Lost check',
-        Status: 'passing',
-        Output: `This status is not current: the file ${file} is missing. Register this check again, or deregister it.`,
-        Type: LOST_CHECK_TYPE,
-      }),
     };
     const token = services.get(serviceId)?.token ?? '';
     return [{ check, definition: undefined, token, source: 'api', criticalSinceMs: undefined }];
@@ -55,17 +45,23 @@ export function placeholdersFor(
 }
 
 export function isPlaceholder(record: CheckRecord | undefined): boolean {
-  return record?.check.Type === PLACEHOLDER_TYPE || record?.check.Type === LOST_CHECK_TYPE;
+  return record?.check.Type === PLACEHOLDER_TYPE;
 }
 
-/** Gives the placeholders of deleted files the last status that their checks had in the catalog. */
-export function adoptLastStatuses(state: LocalState, catalog: ReadonlyMap<string, HealthCheck>): void {
-  for (const [id, { Status, Type }] of catalog) {
-    // Deleting a damaged file is a remedy, and its placeholder's status was no check result.
-    if (Type === PLACEHOLDER_TYPE) continue;
-    const record = state.check(id);
-    if (record?.check.Type === LOST_CHECK_TYPE && record.check.Status !== Status)
-      state.setCheck({ ...record, check: { ...record.check, Status } });
+/** Without the manifest, only the catalog knows to which check a damaged file belonged. Anti-entropy would remove that check. */
+export function identifyDamagedChecks(state: LocalState, catalog: ReadonlyMap<string, HealthCheck>): void {
+  if (state.unlabelledCheckFiles.length === 0) return;
+  const files = new Map(state.unlabelledCheckFiles.splice(0).map((file) => [basename(file), file]));
+  const damaged = [...catalog.values()].flatMap(({ CheckID, ServiceID }): DamagedCheck[] => {
+    const file = files.get(fileNameOf(CheckID));
+    const isOrphaned = ServiceID !== '' && state.service(ServiceID) === undefined;
+    return file === undefined || isOrphaned || state.check(CheckID)
+      ? []
+      : [{ file, label: [CheckID, ServiceID] }];
+  });
+  for (const record of placeholdersFor(damaged, new Map(state.serviceRecords()))) {
+    const { Node = '', ServiceName = '', ServiceTags = [] } = catalog.get(record.check.CheckID) ?? {};
+    state.setCheck({ ...record, check: { ...record.check, Node, ServiceName, ServiceTags } });
   }
 }
 

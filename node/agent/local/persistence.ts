@@ -184,7 +184,8 @@ function decoded<T>(
     log.error(failure, {
       file: file.path,
       error: messageOf(error),
-      remedy: 'repeat its registration or heartbeat, or delete the file and restart',
+      remedy:
+        'repeat its registration or heartbeat, or delete the file and restart. A check of a service stays critical until it is deregistered',
     });
     return undefined;
   }

@@ -2,7 +2,6 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import { formatDurationMs, NS_PER_MS } from '../../../shared/formats/durations.ts';
-import { LOST_CHECK_TYPE } from '../../../shared/health/unknown-health.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { DefinitionSource } from '../../../shared/model/definitions.ts';
 import { explainsFailures } from '../../../shared/model/instance-state.ts';
@@ -310,6 +309,8 @@ export class Registry {
       this.state.setService(record);
       log.debug('restored service definition from file', { service: id });
     }
+    for (const { file, label } of persisted.damagedChecks)
+      if (label === undefined) this.state.unlabelledCheckFiles.push(file);
     const placeholders = placeholdersFor(persisted.damagedChecks, new Map(this.state.serviceRecords()));
     for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
   }
@@ -329,17 +330,14 @@ export class Registry {
       if (!persisted.hasDamagedServices) this.#forget(this.persistence.removeCheck(id));
       return;
     }
-    const left =
-      record.definition === undefined && record.check.Type !== LOST_CHECK_TYPE
-        ? undefined
-        : persisted.ttlStates.get(id);
+    const left = record.definition === undefined ? undefined : persisted.ttlStates.get(id);
     const check: HealthCheck = {
       ...record.check,
       Node: nodeName,
       ServiceName: service?.Service ?? '',
       ServiceTags: service?.Tags ?? [],
       // Critical until proven otherwise: a restart must not put a service into rotation that went down meanwhile.
-      Status: left?.status ?? (isPlaceholder(record) ? record.check.Status : 'critical'),
+      Status: left?.status ?? 'critical',
       Output: isPlaceholder(record) || endOf(record) ? record.check.Output : (left?.output ?? ''),
     };
     if (isUnsynced) this.state.unsynced.add('check', id, true);

@@ -78,10 +78,17 @@ test.each([
   );
 });
 
-async function check(servers: readonly Server[], name?: string, clients = [], self = { body: {} }) {
+async function check(
+  servers: readonly Server[],
+  name?: string,
+  clients = [],
+  self = { body: {} },
+  unknown = [],
+) {
   await agent?.close();
   agent = await startFakeAgent({
     'GET /v1/agent/self': self,
+    'GET /v1/internal/ui/unknown-health': { body: unknown },
     'GET /v1/operator/autopilot/state': {
       body: { Servers: Object.fromEntries(servers.map(({ version: _, ...each }) => [each.ID, each])) },
     },
@@ -109,6 +116,15 @@ test('sets the exit code and prints the obstacles or the next server', async () 
     expect.stringMatching(/^Not now:\n {2}without one more, 0 of 1/),
   ]);
   expect(await check(old, 's9')).toEqual([1, 'No server "s9"\n']);
+});
+
+test('names the checks that an upgrade makes critical, without stopping it', async () => {
+  const servers = three().map((each) => ({ ...each, version: PRODUCT_VERSION }));
+  const unknown = ['check-file', 'syncer'].map((Reason) => ({ Reason, Node: 'c1', Subject: Reason }));
+  expect(await check(servers, 's2', [], undefined, unknown)).toEqual([
+    0,
+    expect.stringMatching(/become critical .*: "check-file" on "c1"\n$/),
+  ]);
 });
 
 test('names the live agents that the new servers would refuse', async () => {

@@ -3,6 +3,9 @@
 import { RequestError } from '../../../shared/client/transport.ts';
 import { someOf } from '../../../shared/consumers/describe.ts';
 import { pause } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { UNKNOWN_HEALTH_PATH } from '../../../shared/health/unknown-health.ts';
+import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
 import { levelOfRelease, MIN_PEER_LEVEL, UPGRADE_STEP } from '../../../shared/wire/protocol-level.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
@@ -77,6 +80,22 @@ async function openPortObstacles(
   ];
 }
 
+/** Agents before 0.11.0 keep the last status of a check whose file was deleted. It does not stop a server's upgrade. */
+async function noteLostChecks(client: ApiClient, io: CliIo): Promise<void> {
+  const entries = await client.get<UnknownHealth[]>(UNKNOWN_HEALTH_PATH).catch((error: unknown) => {
+    io.err(`Could not look for checks that have lost their files: ${messageOf(error)}\n`);
+    return [];
+  });
+  const lost = entries.filter(({ Reason }) => Reason === 'check-file');
+  if (lost.length === 0) return;
+  const names = new Set(
+    lost.map(({ Node, Subject }) => `${JSON.stringify(Subject)} on ${JSON.stringify(Node)}`),
+  );
+  io.err(
+    `These checks have lost their files, and become critical when their agent is upgraded. Register them again, or deregister them: ${someOf([...names])}\n`,
+  );
+}
+
 const check = clientCommand({
   synopsis: 'Checks whether a server can be stopped safely',
   usage: `Usage: proconsul upgrade check [options] [SERVER]
@@ -115,6 +134,7 @@ const check = clientCommand({
       io.out(`Not now:\n${reasons.map((reason) => `  ${reason}\n`).join('')}`);
       return 1;
     }
+    await noteLostChecks(client, io);
     if (stopped !== undefined) return `${stopped.Name} may be stopped now\n`;
     const next = nextOf(servers, PRODUCT_VERSION);
     return next === undefined

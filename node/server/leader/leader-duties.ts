@@ -45,6 +45,7 @@ import { ServerHealthMonitor } from './server-health.ts';
 import { SessionTimers } from './session-timers.ts';
 import { TokenReaper } from './token-reaper.ts';
 import { TombstoneReaper } from './tombstone-reaper.ts';
+import { UnconfirmedInstances } from './unconfirmed-instances.ts';
 import { UndoRetention } from './undo-retention.ts';
 
 const RETRY_MS = 500;
@@ -73,6 +74,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 
 /** The tasks of one leadership term. Invariant: no new work starts after `stop`. */
 export class LeaderDuties {
+  readonly unconfirmed: UnconfirmedInstances;
   readonly floating: FloatingCoordinator;
   readonly reports: MemberReports;
   readonly #options: LeaderContext;
@@ -114,6 +116,7 @@ export class LeaderDuties {
     this.#health = new ServerHealthMonitor(parts, (id) => this.#replicas.isUnfit(id));
     this.#snapshots = new ScheduledSnapshots(parts);
     this.floating = new FloatingCoordinator(parts);
+    this.unconfirmed = new UnconfirmedInstances(parts);
     this.reports = new MemberReports(parts);
   }
 
@@ -141,6 +144,7 @@ export class LeaderDuties {
     if (this.#isStopped) return;
     void recordLeadership(this.#options, () => this.#isStopped);
     this.floating.start();
+    this.unconfirmed.start();
     this.#maintenanceTimer = endMaintenanceOnTime(this.#options);
     this.reports.roster.start();
     this.#leadership.markReady();
@@ -175,6 +179,7 @@ export class LeaderDuties {
     this.#deadServers.stop();
     this.#snapshots.stop();
     this.floating.stop();
+    this.unconfirmed.stop();
     this.reports.roster.stop();
     this.#options.log.info('cluster leadership lost');
   }

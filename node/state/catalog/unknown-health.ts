@@ -1,15 +1,18 @@
 /** Finds the instances whose status is not current. Deriving this at read time leaves discovery and its watchers alone. */
 
 import { waitOf } from '../../../shared/floating/ttl-waits.ts';
+import { confirmationOf } from '../../../shared/health/syncer-lock.ts';
 import {
   LOST_CHECK_TYPE,
   SYNCER_LOCK_PREFIX,
   SYNCER_OWNER_PREFIX,
 } from '../../../shared/health/unknown-health.ts';
 import { OWNER_KEY } from '../../../shared/instances/canonical-definition.ts';
+import type { Service } from '../../../shared/model/catalog.ts';
 import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { ALL } from '../collections/ordered-map.ts';
+import { unpackBytes } from '../collections/packed-bytes.ts';
 import { recentChanges } from '../history/history-queries.ts';
 import { keyRecord } from '../kv/kv-queries.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
@@ -23,9 +26,10 @@ const SYNCER_RESTART_MS = 60_000;
 
 export function* unknownHealth(tables: Tables): Steps<QueryResult<UnknownHealth[]>> {
   const groups = new Map<string, UnknownHealth>();
+  const clusterOf = unconfirmedClusterOf(tables);
   let count = 0;
   yield* tables.instances.scanInSteps(ALL, (instance) => {
-    const reason = reasonOf(tables, instance);
+    const reason = reasonOf(tables, instance, clusterOf);
     if (reason === undefined) return;
     const shared = {
       Node: nodeOf(tables, instance.nodeKey).node.Node,
@@ -68,6 +72,7 @@ export function* unknownHealth(tables: Tables): Steps<QueryResult<UnknownHealth[
 function reasonOf(
   tables: Tables,
   { checks, nodeKey, service }: InstanceRecord,
+  clusterOf: (service: Service) => string | undefined,
 ): Pick<UnknownHealth, 'Reason' | 'Subject'> | undefined {
   for (const check of checks) {
     if (check.Type === LOST_CHECK_TYPE) return { Reason: 'check-file', Subject: check.CheckID };
@@ -75,8 +80,23 @@ function reasonOf(
     const gateway = placed && waitOf(check, placed.waits).awaitedGateway;
     if (gateway !== undefined) return { Reason: 'gateway', Subject: gateway };
   }
-  const owner = service.Meta?.[OWNER_KEY];
-  if (!owner?.startsWith(SYNCER_OWNER_PREFIX)) return undefined;
-  const Subject = owner.slice(SYNCER_OWNER_PREFIX.length);
-  return keyRecord(tables, SYNCER_LOCK_PREFIX + Subject)?.session ? undefined : { Reason: 'syncer', Subject };
+  const Subject = clusterOf(service);
+  return Subject === undefined ? undefined : { Reason: 'syncer', Subject };
+}
+
+/** @returns a function that names an instance's Kubernetes cluster, unless a syncer confirms its status. It is valid until the tables change. */
+export function unconfirmedClusterOf(tables: Tables): (service: Service) => string | undefined {
+  const confirmations = new Map<string, (service: Service) => boolean>();
+  const confirmationFor = (cluster: string) => {
+    const lock = keyRecord(tables, SYNCER_LOCK_PREFIX + cluster);
+    return lock?.session ? confirmationOf(Buffer.from(unpackBytes(lock.value)).toString()) : () => false;
+  };
+  return (service) => {
+    const owner = service.Meta?.[OWNER_KEY];
+    if (!owner?.startsWith(SYNCER_OWNER_PREFIX)) return undefined;
+    const cluster = owner.slice(SYNCER_OWNER_PREFIX.length);
+    const confirms = confirmations.get(cluster) ?? confirmationFor(cluster);
+    confirmations.set(cluster, confirms);
+    return confirms(service) ? undefined : cluster;
+  };
 }

@@ -4,7 +4,16 @@
  */
 
 import { execSync } from 'node:child_process';
-import { cpSync, globSync, readFileSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
+import {
+  cpSync,
+  globSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../../launch/programs.ts';
@@ -151,25 +160,35 @@ describe.each([
   });
 
   if (pattern === '**')
-    test('a deleted check keeps its status as not current, until it is deregistered', async () => {
+    test('a deleted check is critical until it is deregistered', async () => {
       rmSync(dataDir, { recursive: true, force: true });
       cpSync(original, dataDir, { recursive: true });
       const shows = (text) =>
         eventually(async () => (await call('health/state/critical')).includes(text), text);
       await withAgent(async () => {
-        await call('agent/check/fail/alive?note=broken', '');
-        await shows('broken');
+        await call('agent/check/pass/alive', '');
+        await eventually(async () => (await call('health/state/passing')).includes('alive'));
       });
       rmSync(join(dataDir, 'checks'), { recursive: true });
       for (const isLast of [false, true])
         await withAgent(async () => {
-          await shows('This status is not current');
-          expect(JSON.parse(await call('internal/ui/unknown-health'))).toMatchObject([
-            { Reason: 'check-file', Subject: 'alive' },
-          ]);
+          await shows('is missing');
           expect(await call('agent/checks')).toContain('Lost check');
           if (isLast) await call('agent/check/deregister/alive', '');
         });
+      expect((await check()).code).toBe(0);
+    });
+
+  if (pattern === '**')
+    test('a damaged check is critical without the manifest too', async () => {
+      rmSync(dataDir, { recursive: true, force: true });
+      cpSync(original, dataDir, { recursive: true });
+      rmSync(join(dataDir, 'manifest'));
+      for (const file of filesOf('checks/*')) writeFileSync(join(dataDir, file), '{');
+      await withAgent(async () => {
+        await eventually(async () => /"alive".*is damaged/.test(await call('health/state/critical')));
+        await call('agent/check/deregister/alive', '');
+      });
       expect((await check()).code).toBe(0);
     });
 

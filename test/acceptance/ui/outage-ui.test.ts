@@ -107,7 +107,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI during an outage', () => {
       ...node,
       Service: { Service: 'pods', Meta: { 'proconsul-owner': 'source:kubernetes/prod' } },
     });
-    const reason = 'no syncer writes the Kubernetes cluster "prod"';
+    const reason = 'no syncer confirms it for the Kubernetes cluster "prod"';
     await open('');
     await shows(`Health is not current: ${reason}`);
     expect(await violations(page)).toEqual([]);

@@ -34,6 +34,8 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   [`consul_raft_replica_mismatches${agent}`]: '1x60',
   [`consul_callers_delayed${agent}`]: '0+60x60',
   [`consul_server_foreign_servers${agent}`]: '0x60',
+  // A syncer restarts.
+  [`consul_kubernetes_unconfirmed${agent}`]: '0x20 9 0x38',
   [`consul_raft_disk_full${agent}`]: '0x60',
   [`consul_raft_disk_stalled${agent}`]: '0x60',
   [`consul_snapshot_agent_failure${agent}`]: '2x60',
@@ -72,6 +74,7 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
     { 'consul_server_foreign_servers{instance="n1",own_cluster="a",other_cluster="b"}': '2x60' },
     'own_cluster="a",other_cluster="b"',
   ],
+  ProconsulKubernetesSyncStopped: [{ [`consul_kubernetes_unconfirmed${agent}`]: '9x60' }, ''],
   ProconsulLeaderChanges: [{ [`consul_raft_failovers${agent}`]: '0x17 1x4 2x4 3x30' }, ''],
   ProconsulStorageQuota: [{ [`consul_state_bytes${agent}`]: '80x60' }, 'instance="n1"'],
   ProconsulDescriptorsLow: [

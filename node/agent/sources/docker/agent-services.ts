@@ -11,6 +11,7 @@ import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
 import type { CallerResolver } from '../../../acl/caller-resolver.ts';
 import { isUnresolved } from '../../../acl/remote-tokens.ts';
 import type { AgentCaller } from '../../../http/agent-api.ts';
+import type { CheckResult } from '../../checks/types.ts';
 import type { LocalAgent } from '../../registrar/types.ts';
 import type { Entry, Postponement, Refusals, Target, Write } from '../reconciler.ts';
 import { type ContainerInstance, type Identity, labelCheckId, mirrorCheckId } from './container-instances.ts';
@@ -92,13 +93,16 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
   }
 
   isSame(wanted: ContainerInstance, present: LocalEntry): boolean {
-    const { output, reportedAtMs = Number.NEGATIVE_INFINITY } = this.#written.get(wanted.id) ?? {};
-    return (
-      this.#isRegistered({ wanted, present }) &&
-      this.#options.local.checks().get(mirrorCheckId(wanted.id))?.Status === wanted.health.status &&
-      output === wanted.health.output &&
-      this.#options.clock.monotonicMs() - reportedAtMs < HEARTBEAT_INTERVAL_MS
+    return this.#isRegistered({ wanted, present }) && this.#isReported(wanted);
+  }
+
+  /** For instances from before the agent's start, while no listing of containers explains them. Never rejects. */
+  async reportProbed(results: ReadonlyMap<string, CheckResult>): Promise<void> {
+    const changed = Array.from(results, ([id, health]) => ({ id, health })).filter(
+      (each) => !this.#isReported(each),
     );
+    // The next round repeats a report that has failed.
+    await refusalsOf(changed, (each) => this.#report(each));
   }
 
   async write(writes: readonly LocalWrite[]): Promise<Refusals<LocalWrite>> {
@@ -139,10 +143,16 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
   }
 
   #own(id: string): InstanceDefinition | undefined {
-    const { local } = this.#options;
-    const own =
-      local.services().get(id)?.Meta?.[OWNER_KEY] === DOCKER_OWNER ? local.ownDefinition(id) : undefined;
-    return own?.Source === 'api' ? own : undefined;
+    return ownDefinition(this.#options.local, id);
+  }
+
+  #isReported({ id, health }: Pick<ContainerInstance, 'id' | 'health'>): boolean {
+    const { output, reportedAtMs = Number.NEGATIVE_INFINITY } = this.#written.get(id) ?? {};
+    return (
+      this.#options.local.checks().get(mirrorCheckId(id))?.Status === health.status &&
+      output === health.output &&
+      this.#options.clock.monotonicMs() - reportedAtMs < HEARTBEAT_INTERVAL_MS
+    );
   }
 
   #isRegistered(write: LocalWrite): boolean {
@@ -252,6 +262,13 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
   #agentCaller(): AgentCaller {
     return { ...TRUSTED, token: this.#options.token() };
   }
+}
+
+/** @returns undefined unless Docker registration owns the service. A file may carry its owner key too. */
+export function ownDefinition(local: LocalAgent, id: string): InstanceDefinition | undefined {
+  const own =
+    local.services().get(id)?.Meta?.[OWNER_KEY] === DOCKER_OWNER ? local.ownDefinition(id) : undefined;
+  return own?.Source === 'api' ? own : undefined;
 }
 
 function hasSameDefinition({ wanted, present }: LocalWrite): boolean {

@@ -21,7 +21,7 @@ import {
 
 /**
  * The check that mirrors Docker is a TTL check, because its status then survives a restart of the agent. It expires
- * only if the agent cannot list the containers for this long after its start.
+ * only if the agent can neither list the containers nor probe the port for this long after its start.
  */
 const MIRROR_TTL_NS = 24 * 3600e9;
 

@@ -14,7 +14,7 @@ import { createLocalAgent } from '../../registrar/local-agent.ts';
 import { CALLER, FakeBackend } from '../../testing/fake-backend.ts';
 import { parseContainer } from './container.ts';
 import { containerInstances, type DockerHost } from './container-instances.ts';
-import { startDockerRegistration } from './docker.ts';
+import { removeLeftovers, startDockerRegistration } from './docker.ts';
 
 const HOST = { nodeName: 'n1', advertiseAddress: '10.0.0.1', docker: { ...DEFAULT_CONFIG.docker } };
 const bound = (HostPort: string, HostIp = '0.0.0.0') => ({ HostIp, HostPort });
@@ -248,6 +248,7 @@ describe('registration', () => {
       env,
       log,
       clusterSize: () => 1,
+      createProbe: () => async () => ({ status: 'passing', output: '' }),
     });
     await local.start({
       services: [{ ID: 'taken', Name: 'from-file' }],
@@ -263,6 +264,16 @@ describe('registration', () => {
       backend,
       container: first as object | undefined,
       second,
+      isDaemonGone: false,
+      port: 'open',
+      probes: 0,
+      log,
+      output: () => local.checks().get(`docker:${ID}`)?.Output,
+      async loseDaemon() {
+        world.isDaemonGone = true;
+        events.destroy(new Error('closed'));
+        await world.wait(1);
+      },
       status: () => local.checks().get(`docker:${ID}`)?.Status,
       async emit(Action: string, Attributes = {}) {
         events.write({
@@ -296,9 +307,17 @@ describe('registration', () => {
         const result = id === 'c1' ? world.container : world.second;
         return result instanceof Error ? Promise.reject(result) : result;
       },
-      events: async () => (events = new PassThrough({ objectMode: true })),
+      async events() {
+        if (world.isDaemonGone) throw new Error('no daemon');
+        events = new PassThrough({ objectMode: true });
+        return events;
+      },
     });
-    const options = { config: HOST, env, log, local, connect, metrics: new Metrics() };
+    const probe = async () => {
+      world.probes++;
+      return { status: world.port === 'open' ? 'passing' : 'critical', isRefused: world.port === 'closed' };
+    };
+    const options = { config: HOST, env, log, local, connect, probe, metrics: new Metrics() };
     const follow = () => startDockerRegistration({ ...options, callers, token: () => '' });
     let stop = follow();
     onTestFinished(() => {
@@ -338,6 +357,82 @@ describe('registration', () => {
       ]);
     },
   );
+
+  test.for(['closed', 'silent'])(
+    'without the daemon, a port that becomes %s is critical until it opens',
+    async (port) => {
+      const world = await start(inspected({ NAME: 'web' }));
+      await world.wait(30);
+      expect(world.probes).toBe(1);
+      await world.loseDaemon();
+      await world.wait(15);
+      expect([world.status(), world.output()]).toEqual([
+        'passing',
+        expect.stringMatching(/unreachable.*open/),
+      ]);
+      for (const [state, status] of [
+        [port, 'critical'],
+        ['open', 'passing'],
+        [port, 'critical'],
+      ]) {
+        world.port = state;
+        await world.wait(15);
+        expect(world.status()).toBe(status);
+      }
+      world.isDaemonGone = false;
+      await world.wait(10);
+      expect([world.status(), world.output()]).toEqual(['passing', 'The container is running']);
+    },
+  );
+
+  const udp = { NetworkSettings: { Ports: { '80/udp': [bound('1')] } } };
+  const paused = { State: { Running: true, Paused: true, StartedAt: '2023-01-01T00:00:00Z' } };
+  test.for([
+    ['a port that the agent has never reached', inspected({ NAME: 'web' }), 'closed', 'closed', 'passing'],
+    ['a UDP port', inspected({ NAME: 'web', ID }, udp), 'open', 'closed', 'passing'],
+    ['a paused container', inspected({ NAME: 'web' }, paused), 'open', 'open', 'critical'],
+    [
+      'an instance with a network check',
+      inspected({ NAME: 'web', CHECK_TCP: 'true' }),
+      'open',
+      'closed',
+      'passing',
+    ],
+  ])('without the daemon, %s keeps its status', async ([, container, before, after, status]) => {
+    const world = await start(container);
+    world.port = before;
+    await world.wait(10);
+    await world.loseDaemon();
+    world.port = after;
+    await world.wait(30);
+    expect(world.status()).toBe(status);
+  });
+
+  test('an agent that restarts without the daemon probes its persisted instances, and trusts only a refusal', async () => {
+    const world = await start(inspected({ NAME: 'web' }));
+    await world.loseDaemon();
+    for (const [port, status] of [
+      ['silent', 'passing'],
+      ['closed', 'critical'],
+      ['open', 'passing'],
+    ]) {
+      world.port = port;
+      await world.restart();
+      await world.wait(15);
+      expect(world.status(), port).toBe(status);
+    }
+  });
+
+  test('without Docker registration, only its own instances are removed', async () => {
+    const { lines, local, log } = await start(inspected({ NAME: 'web' }));
+    const Meta = { 'proconsul-owner': 'source:docker' };
+    await local.registerService(CALLER, { ID: 'copied', Name: 'web', Meta }, { source: 'api' });
+    const Checks = [{ CheckID: 'docker:filed', TTL: 1e9 }];
+    await local.reloadDefinitions({ services: [{ ID: 'filed', Name: 'web', Meta, Checks }], checks: [] });
+    await removeLeftovers(local, '', log);
+    expect([...local.services().keys()].sort()).toEqual(['copied', 'filed']);
+    expect(lines.at(-1)).toMatch(/Docker registration is off.*n1:app:80/);
+  });
 
   test('a name that DNS cannot carry is logged once', async () => {
     const world = await start(inspected({ NAME: 'web.v2' }));

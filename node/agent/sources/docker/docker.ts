@@ -1,14 +1,20 @@
 /** The agent's `docker` block: registers labelled containers. */
 
 import type { Env } from '../../../../shared/env.ts';
+import { messageOf } from '../../../../shared/errors.ts';
 import type { Logger } from '../../../../shared/log.ts';
+import { TRUSTED } from '../../../acl/caller.ts';
+import type { Config } from '../../../config/config.ts';
 import { defineMetric } from '../../../lib/metric-definitions.ts';
 import type { Metrics } from '../../../lib/metrics.ts';
+import { tcpCheck } from '../../checks/tcp-check.ts';
+import type { LocalAgent } from '../../registrar/types.ts';
 import { Reconciler } from '../reconciler.ts';
-import { AgentServices, type AgentServicesOptions } from './agent-services.ts';
-import { containerInstances, type DockerHost } from './container-instances.ts';
+import { AgentServices, type AgentServicesOptions, ownDefinition } from './agent-services.ts';
+import { containerInstances, type DockerHost, mirrorCheckId } from './container-instances.ts';
 import { ContainerWatch, type ContainerWatchOptions } from './container-watch.ts';
 import { connectDocker } from './docker-api.ts';
+import { PortProbes, type PortProbesOptions } from './port-probes.ts';
 
 const UNREACHABLE = defineMetric(
   'gauge',
@@ -23,13 +29,17 @@ const PROBLEMS = defineMetric(
   'Reasons why containers are not registered as labelled, or not resolvable.',
 );
 
+const PROBE_TIMEOUT_MS = 3000;
+
 export interface DockerOptions extends Omit<AgentServicesOptions, 'clock' | 'exists'> {
-  readonly config: DockerHost & { readonly docker: { readonly host: string } };
+  readonly config: DockerHost &
+    Pick<Config, 'checkDeniedNetworks'> & { readonly docker: { readonly host: string } };
   readonly env: Env;
   readonly log: Logger;
   readonly metrics: Metrics;
-  /** Replaces the daemon in tests. */
+  /** These two replace the daemon and the network in tests. */
   readonly connect?: ContainerWatchOptions['connect'];
+  readonly probe?: PortProbesOptions['probe'];
 }
 
 /** @returns a function that stops it and leaves the services registered */
@@ -44,6 +54,15 @@ export function startDockerRegistration(options: DockerOptions): () => void {
     tracked: () => target.containersInMaintenance(),
   });
   const target = new AgentServices({ ...options, clock: env.clock, exists: (id) => watch.exists(id) });
+  const dialing = { clock: env.clock, denied: config.checkDeniedNetworks, timeoutMs: PROBE_TIMEOUT_MS };
+  const probes = new PortProbes({
+    local: options.local,
+    clock: env.clock,
+    probe: options.probe ?? ((address, signal) => tcpCheck({ ...dialing, address, tls: undefined })(signal)),
+    isUnreachable: () => watch.isUnreachable,
+    onResults: async (results) =>
+      watch.running() === undefined ? target.reportProbed(results) : reconciler.wake(),
+  });
   const reconciler = new Reconciler({
     env,
     log,
@@ -53,7 +72,11 @@ export function startDockerRegistration(options: DockerOptions): () => void {
       if (containers === undefined) return undefined;
       const desired = containerInstances(containers, config, watch.isUnreachable);
       target.retain(desired.instances, watch.isComplete());
-      return desired;
+      const instances = desired.instances.map((each) => ({
+        ...each,
+        health: probes.healthOf(each.id, each.health),
+      }));
+      return { ...desired, instances };
     },
     onPass: ({ problems }) => metrics.gauge(PROBLEMS).set(problems),
   });
@@ -61,5 +84,25 @@ export function startDockerRegistration(options: DockerOptions): () => void {
   const stopped = new AbortController();
   void watch.run(stopped.signal);
   void reconciler.run(stopped.signal);
-  return () => stopped.abort();
+  const probing = probes.start(stopped.signal);
+  return () => {
+    probing.cancel();
+    stopped.abort();
+  };
+}
+
+/** For an agent that starts without Docker registration, where nothing would update its instances' health. Never rejects. */
+export async function removeLeftovers(local: LocalAgent, token: string, log: Logger): Promise<void> {
+  const ids = [...local.services().keys()].filter(
+    (id) => ownDefinition(local, id) !== undefined && local.checks().has(mirrorCheckId(id)),
+  );
+  await Promise.all(
+    ids.map((id) =>
+      local.deregisterService({ ...TRUSTED, token }, id).then(
+        () => log.warn('deregistered a container, because Docker registration is off', { service: id }),
+        (error: unknown) =>
+          log.error('failed to deregister a container', { service: id, error: messageOf(error) }),
+      ),
+    ),
+  );
 }

@@ -245,7 +245,7 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { unknownHealth: [{ Service: 'web', Reason: 'syncer', Subject: 'prod' }] },
     {
       'health-not-current':
-        'the health of "web" is not current: no syncer writes the Kubernetes cluster "prod"',
+        'the health of "web" is not current: no syncer confirms it for the Kubernetes cluster "prod"',
     },
   ],
   [
