@@ -307,7 +307,7 @@ async function listsAllAgents({ call }: Scene): Promise<boolean> {
 }
 
 function service(Name: string) {
-  return { Name, Port: 1, Check: { TTL: '1h', Status: 'passing' } };
+  return { Name, Address: HUB_ADDRESS, Port: 1, Check: { TTL: '1h', Status: 'passing' } };
 }
 
 async function checksOf({ call }: Scene, name: string): Promise<HealthCheck[]> {

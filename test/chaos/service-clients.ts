@@ -146,7 +146,7 @@ export class AgentServiceClient {
         ? [`/v1/agent/service/deregister/${this.id}`, {}]
         : [
             '/v1/agent/service/register',
-            { body: JSON.stringify({ ID: this.id, Name: this.id, Port: port }) },
+            { body: JSON.stringify({ ID: this.id, Name: this.id, Address: '192.0.2.1', Port: port }) },
           ];
     const outcome = await target.sendTo(this.#server, { method: 'PUT', path, ...body, timeoutMs });
     const at = recorder.now();

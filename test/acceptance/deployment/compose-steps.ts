@@ -106,13 +106,11 @@ say "containers kept: $(members | comm -12 - ../members.before | wc -l)"
 await_client '[ -n "$(service)" ]'
 say "by DNS: port $(service)"
 API=http://127.0.0.1:8500/v1
-warnings() { curl -i -X PUT -d "$2" $API/agent/$1/register | sed -n 's/^x-proconsul-warning: //Ip' | grep -oE '^(no address|a check of localhost)' | paste -sd,; }
+refusal() { curl -X PUT -d "$2" $API/agent/$1/register | grep -oE 'a port without an address|a check of localhost' | paste -sd,; }
 LOCAL='"HTTP": "http://127.0.0.1:9100/metrics", "Interval": "1s"'
-say "without an address: $(warnings service '{"Name": "typo", "Address": "", "Port": 9100}')"
-say "on loopback: $(warnings service '{"Name": "typo", "Address": "127.0.0.1", "Check": {'"$LOCAL"'}}')"
-say "in a later check: $(warnings check '{"Name": "more", "ServiceID": "typo", '"$LOCAL"'}')"
-await 'curl $API/internal/proconsul/definitions | grep -q "for the Docker host"'
-curl -X PUT $API/agent/service/deregister/typo
+say "without an address: $(refusal service '{"Name": "typo", "Address": "", "Port": 9100}')"
+say "on loopback: $(refusal service '{"Name": "typo", "Address": "127.0.0.1", "Check": {'"$LOCAL"'}}')"
+say "in a later check: $(refusal check '{"Name": "more", "ServiceID": "front-1", '"$LOCAL"'}')"
 say "checks of localhost: $(proconsul doctor | grep -c localhost)"
 await 'docker compose exec -T server2 ls /consul/backups | grep -q snap$'
 for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec -T $name ls -A /consul/cluster); done

@@ -294,7 +294,7 @@ describe.runIf(canRun)('Docker', () => {
       users: 1000 1000
       containers kept: 6
       by DNS: port 8500
-      without an address: no address
+      without an address: a port without an address
       on loopback: a check of localhost
       in a later check: a check of localhost
       checks of localhost: 0

@@ -1,7 +1,9 @@
 /** `services update` with real probes, on a secured cluster. */
 
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
@@ -38,4 +40,13 @@ test('checks move with the port, and stay there after a restart', async () => {
     await expect.poll(() => cluster.call(gateway, `agent/service/${id}`)).toMatchObject({ Port: open });
     await expect.poll(() => ports(`${id}?passing`)).toEqual([open]);
   }
+
+  const checks = [
+    { id: 'filed', name: 'filed', service_id: 'own', tcp: `127.0.0.1:${open}`, interval: '1s' },
+  ];
+  writeFileSync(join(cluster.folder, `${client.name}.json`), JSON.stringify({ ...client.settings, checks }));
+  expect((await cluster.cli(client, ['reload'])).code).toBe(0);
+  expect(await update('own', '-port=1')).toMatch(/409.*"filed" cannot move/);
+  expect(await update('own', '-add-tag=x')).toBe('Updated service: own\n');
+  expect(await cluster.call(client, 'agent/service/own')).toMatchObject({ Port: open, Tags: ['x'] });
 });
