@@ -23,7 +23,8 @@ describe('Workers', () => {
     pool = await FakePool.start(['s1'], names('c', 19));
     pool.hasPoolRoute = hasPoolRoute;
     for (const { name, services } of pool.nodes) services.set(name, { ID: name, Service: 'web', Port: 1 });
-    for (const { services } of pool.nodes) services.set('all', { ID: 'all', Service: 'web', Port: 1 });
+    for (const { services } of pool.nodes)
+      services.set('all', { ID: 'all', Service: 'web', Address: '192.0.2.1', Port: 1 });
     const platform = workersPlatform(network, { subrequests: 10_000 });
     const call = gatewayOn(platform, { nodes: urls(), settings: { GATEWAY_DISCOVERY: false } });
 
