@@ -62,7 +62,7 @@ describe.each([
     for (const ID of ['.', '..', 'a'.repeat(4097)])
       for (const [kind, rest] of [
         ['service', {}],
-        ['check', { TTL: '1h' }],
+        ['check', { TTL: '1h', ServiceID: 'a' }],
       ])
         expect(await send(front, 'PUT', `agent/${kind}/register`, { ID, Name: 'a', ...rest })).toEqual({
           status: 400,
