@@ -15,16 +15,21 @@ export const TOKENS = {
   discovery: 'e2e00000-0000-4000-8000-000000000004',
 } as const;
 
+type Policy = 'allow' | 'deny';
+
 /**
  * Secures the agents that this process and its children start from now on.
  *
  * @param tokens additions to `acl.tokens`
  * @returns the files, which the members need while they run
  */
-export function secureAgents(tokens: Readonly<Record<string, string>> = {}): Disposable {
+export function secureAgents(
+  tokens: Readonly<Record<string, string>> = {},
+  policy: Policy = 'deny',
+): Disposable {
   const folder = mkdtempSync(join(tmpdir(), 'secured-'));
   const file = join(folder, 'secured.json');
-  writeFileSync(file, JSON.stringify(securedConfig(folder, tokens)));
+  writeFileSync(file, JSON.stringify(securedConfig(folder, tokens, policy)));
   process.env.PROCONSUL_AGENT_CONFIG = file;
   return { [Symbol.dispose]: () => rmSync(folder, { recursive: true, force: true }) };
 }
@@ -34,7 +39,11 @@ export function secureAgents(tokens: Readonly<Record<string, string>> = {}): Dis
  *
  * @param tokens additions to `acl.tokens`
  */
-export function securedConfig(folder: string, tokens: Readonly<Record<string, string>> = {}): object {
+export function securedConfig(
+  folder: string,
+  tokens: Readonly<Record<string, string>> = {},
+  policy: Policy = 'deny',
+): object {
   const tls = (...args: string[]) =>
     execFileSync(process.execPath, [AGENT_PROGRAM, 'tls', ...args], { cwd: folder });
   tls('ca', 'create');
@@ -43,7 +52,7 @@ export function securedConfig(folder: string, tokens: Readonly<Record<string, st
     encrypt: randomBytes(32).toString('base64'),
     acl: {
       enabled: true,
-      default_policy: 'deny',
+      default_policy: policy,
       enable_token_persistence: true,
       tokens: {
         initial_management: TOKENS.management,

@@ -12,6 +12,8 @@ import { combinedLines, systematicLines } from '../../start-verdicts/command-lin
 import { recordedVerdicts } from '../../start-verdicts/table.ts';
 import { configOf, STARTS } from '../../start-verdicts/verdicts.ts';
 
+/** The warnings, and the settings that are now ignored. */
+const UNCOMPARED = new Set(['warnings', 'blockCrossOrigin', 'httpThreads', 'shareCapacity']);
 /** The last release ran a server instead. */
 const isDevClient = (line) => line.includes('-dev') && /server\W+false/.test(line.join(' '));
 
@@ -35,7 +37,7 @@ test('command lines and files keep their meaning', async () => {
   });
   expect(accepted.length).toBeGreaterThan(lines.length / 2);
   for (const { line, before } of accepted) {
-    const { warnings: _, httpThreads: _ignored, shareCapacity: _alsoIgnored, ...settings } = before;
+    const settings = Object.fromEntries(Object.entries(before).filter(([name]) => !UNCOMPARED.has(name)));
     expect.soft(configOf(line), line.join(' ')).toMatchObject(settings);
   }
 });
