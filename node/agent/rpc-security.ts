@@ -2,8 +2,8 @@
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
+import { inNetworks } from '../config/addresses.ts';
 import type { Config } from '../config/config.ts';
-import { isLoopbackAddress } from '../config/open-rpc-port.ts';
 import type { RpcSecurity } from '../rpc/secure-network.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
@@ -39,7 +39,7 @@ export function warnIfUnauthenticated(
     tlsProfile().verifyIncoming || (gossipKeys().length > 0 && config.encryptVerifyIncoming);
   if (!config.isServer || isProtected) return;
   const { advertiseAddress, bindAddress, ports } = config;
-  const isLocal = isLoopbackAddress(bindAddress);
+  const isLocal = inNetworks(['127.0.0.0/8', '::1/128'])(bindAddress);
   const exposedTo = isLocal
     ? 'every program on this machine'
     : `any host that reaches ${advertiseAddress}:${ports.server}`;

@@ -5,14 +5,6 @@ export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, ' ');
 }
 
-/** Like `printable`, for text with lines and tabs. It escapes as JSON does, so that JSON keeps its meaning. */
-export function printableLines(text: string): string {
-  return text.replace(
-    /(?![\n\t]|\r\n)\p{Cc}/gu,
-    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
-
 /** One line of output, which untrusted text in it cannot split. */
 export function printableLine(text: string): string {
   return `${printable(text)}\n`;

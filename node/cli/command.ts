@@ -172,3 +172,11 @@ export function callOf<F extends Flags>(
     io,
   };
 }
+
+/** Escapes control characters other than line ends and tabs. It does so as JSON does, so that JSON keeps its meaning. */
+export function printableLines(text: string): string {
+  return text.replace(
+    /(?![\n\t]|\r\n)\p{Cc}/gu,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}

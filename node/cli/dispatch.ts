@@ -3,9 +3,8 @@
 import { messageOf } from '../../shared/errors.ts';
 import { closestName } from '../../shared/formats/closest-name.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
-import { printableLines } from '../cli-runtime/table.ts';
 import { FlagError, HelpRequested, parseFlags } from '../config/flags.ts';
-import { type Command, type CommandGroup, resolveCommand, UsageError } from './command.ts';
+import { type Command, type CommandGroup, printableLines, resolveCommand, UsageError } from './command.ts';
 import { flagList, helpOf } from './help.ts';
 
 /** Consul's exit code for a missing or unknown command. */

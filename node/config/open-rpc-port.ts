@@ -1,6 +1,5 @@
 /** Default-deny ACLs protect nothing if any host can join as a server and receive the log, so such a server stays alone. */
 
-import { inNetworks } from './addresses.ts';
 import type { Config } from './config.ts';
 
 export const OPEN_PORT_PROBLEM =
@@ -8,8 +7,6 @@ export const OPEN_PORT_PROBLEM =
 /** A key alone would cut a server off from the others, so the first phase of adding one comes first. */
 export const OPEN_PORT_REMEDY =
   'Set encrypt_verify_incoming = false to accept that for now, and add a key as in docs/operate/security.md. In a new cluster, set encrypt to a key from "proconsul keygen", or tls.internal_rpc.verify_incoming with certificates';
-
-export const isLoopbackAddress = inNetworks(['127.0.0.0/8', '::1/128']);
 
 /** The parts of `/v1/agent/self` that tell whether the RPC port is open. */
 export interface ReportedSecurity {
@@ -33,7 +30,7 @@ export function mustStayAlone(
   hasCredentials: boolean,
 ): boolean {
   const denies = acl.enabled && acl.defaultPolicy === 'deny';
-  return denies && encryptVerifyIncoming && !hasCredentials && !isLoopbackAddress(bindAddress);
+  return denies && encryptVerifyIncoming && !hasCredentials && !/^(?:127\.|::1$)/.test(bindAddress);
 }
 
 /**

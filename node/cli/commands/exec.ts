@@ -5,9 +5,9 @@ import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
-import { printable, printableLine, printableLines } from '../../cli-runtime/table.ts';
+import { printable, printableLine } from '../../cli-runtime/table.ts';
 import { type ClientCall, clientCommand, ownNode } from '../client-command.ts';
-import { bool, duration, text, UsageError } from '../command.ts';
+import { bool, duration, printableLines, text, UsageError } from '../command.ts';
 import { openSession } from '../live-session.ts';
 import { checkFilters } from './event.ts';
 
