@@ -169,7 +169,7 @@ async function allServersWiped(site: Site, seed: number): Promise<void> {
     site.json(
       gateway,
       'agent/service/register',
-      { ID, Name: 'web', Port, Check: { TTL: '1h', Status: 'passing' } },
+      { ID, Name: 'web', Address: '192.0.2.1', Port, Check: { TTL: '1h', Status: 'passing' } },
       token,
     );
   for (const id of IDS.slice(0, 3)) await register(id, 80, SecretID);
