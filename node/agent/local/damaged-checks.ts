@@ -48,6 +48,14 @@ export function isPlaceholder(record: CheckRecord | undefined): boolean {
   return record?.check.Type === PLACEHOLDER_TYPE;
 }
 
+export function filesWithoutPlaceholder(
+  damaged: readonly DamagedCheck[],
+  placeholders: readonly CheckRecord[],
+): string[] {
+  const replaced = new Set(placeholders.map(({ check }) => fileNameOf(check.CheckID)));
+  return damaged.flatMap(({ file }) => (replaced.has(basename(file)) ? [] : file));
+}
+
 /** Without the manifest, only the catalog knows to which check a damaged file belonged. Anti-entropy would remove that check. */
 export function identifyDamagedChecks(state: LocalState, catalog: ReadonlyMap<string, HealthCheck>): void {
   if (state.unlabelledCheckFiles.length === 0) return;

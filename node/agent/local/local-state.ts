@@ -108,7 +108,7 @@ const MAX_REAPED = 10_000;
  * may retain them.
  */
 export class LocalState {
-  /** Damaged files that the manifest does not list, until the first comparison with the catalog. */
+  /** Damaged files whose check ID is unknown, until the first comparison with the catalog. */
   readonly unlabelledCheckFiles: string[] = [];
   /** The IDs that `DeregisterCriticalServiceAfter` has removed, until they are registered again. */
   readonly reaped = new LruCache<string, true>(MAX_REAPED);

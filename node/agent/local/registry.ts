@@ -10,7 +10,7 @@ import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { MIN_DEREGISTER_AFTER_MS } from '../checks/reaper.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { type CheckReview, type CheckRunner, createCheckRunner } from './check-runner.ts';
-import { isPlaceholder, placeholdersFor } from './damaged-checks.ts';
+import { filesWithoutPlaceholder, isPlaceholder, placeholdersFor } from './damaged-checks.ts';
 import { dnsNameWarnings } from './dns-names.ts';
 import { withTokenRestored } from './edit-tokens.ts';
 import {
@@ -309,9 +309,8 @@ export class Registry {
       this.state.setService(record);
       log.debug('restored service definition from file', { service: id });
     }
-    for (const { file, label } of persisted.damagedChecks)
-      if (label === undefined) this.state.unlabelledCheckFiles.push(file);
     const placeholders = placeholdersFor(persisted.damagedChecks, new Map(this.state.serviceRecords()));
+    this.state.unlabelledCheckFiles.push(...filesWithoutPlaceholder(persisted.damagedChecks, placeholders));
     for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
   }
 
