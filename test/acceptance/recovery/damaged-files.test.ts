@@ -131,11 +131,9 @@ describe.each([
       await call('agent/service/register', WEB);
       await call('agent/check/pass/alive', '');
       await call('kv/early', '1');
-      const [{ ModifyIndex }] = JSON.parse(await call('kv/early'));
-      if (snapshotSettings)
-        await eventually(
-          async () => JSON.parse(await call('agent/self')).Stats.raft.last_snapshot_index >= ModifyIndex,
-        );
+      const raftIndex = async (name) => Number(JSON.parse(await call('agent/self')).Stats.raft[name]);
+      const applied = await raftIndex('applied_index');
+      if (snapshotSettings) await eventually(async () => (await raftIndex('last_snapshot_index')) >= applied);
     };
     expect((await withAgent(fill, snapshotSettings)).refusal).toBeUndefined();
     await withAgent(async () => {
