@@ -143,6 +143,7 @@ export const floatingHandlers = [
       requireShortName(tables, args.node.Node);
       if (args.node.ID !== '') checkNodeId(args.node.ID);
       if (args.parts.length === 0) throw refused('Must provide service');
+      if (args.parts.length > 2) throw badRequest('a floating service has at most one sidecar');
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
       if (args.isClaim && needsLookup(tables, args)) throw refused(CLAIM_REFUSED.text);
       requireAdmittedKeys(tables, args, context);
