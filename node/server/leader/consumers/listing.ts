@@ -69,7 +69,8 @@ export function* listConsumers(
   tables: Tables,
   { service, isMissingOnly, filter, nowMs, oldestMs, originMs, timeOf }: ListingRequest,
 ): Steps<Omit<ConsumerList, 'Since' | 'Gaps'> & { omitted: number }> {
-  const isRequested = (name: string) => name.toLowerCase() === service.toLowerCase();
+  const wanted = service.toLowerCase();
+  const isRequested = (name: string) => name.toLowerCase() === wanted;
   const isReadable = (name: string) => name === '' || filter.canRead('service', name);
   // Records that look the same to the caller are merged into the latest one.
   const consumers = new Map<string, Consumer>();
