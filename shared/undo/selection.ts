@@ -24,7 +24,7 @@ export function historyKey({ Kind, Name }: ObjectName): string | undefined {
 
 export function isSelected(object: ObjectName, { service, node, key, kinds }: ObjectSelectors): boolean {
   const matches = (wanted: string, name = ''): boolean =>
-    wanted === '' || wanted.toLowerCase() === name.toLowerCase();
+    wanted === '' || (wanted.length === name.length && wanted.toLowerCase() === name.toLowerCase());
   const own = historyKey(object);
   return (
     (kinds.length === 0 || kinds.includes(object.Kind)) &&

@@ -138,6 +138,9 @@ function mayBeSelected(
     (untilMs === 0 || revision.firstTimeMs <= untilMs) &&
     revision.index >= minIndex &&
     (maxIndex === 0 || revision.index <= maxIndex) &&
-    (author === '' || accessor === null || accessor.toLowerCase() === author.toLowerCase() || by === author)
+    (author === '' ||
+      accessor === null ||
+      (accessor.length === author.length && accessor.toLowerCase() === author.toLowerCase()) ||
+      by === author)
   );
 }
