@@ -9,6 +9,7 @@ import {
   placedPart,
   restatesPlacement,
 } from '../../state/catalog/floating-records.ts';
+import { requireShortName } from '../../state/catalog/instance-size.ts';
 import { Refusal } from '../../state/change.ts';
 import { compoundKey, nameKey } from '../../state/collections/byte-text.ts';
 import { configEntry } from '../../state/config-entries.ts';
@@ -18,7 +19,10 @@ import type { Tables } from '../../state/tables.ts';
 import { OBJECT_TYPES } from '../../state/undo/records.ts';
 
 export function factsOf(tables: Tables, enableKeyListPolicy: boolean): PermissionContext {
-  const onNode = (node: string, id: string) => compoundKey(nameKey(node), nameKey(id));
+  const onNode = (node: string, id: string) => {
+    requireShortName(tables, node);
+    return compoundKey(nameKey(node), nameKey(id));
+  };
   // A placement outlives the catalog entries of its node.
   const serviceName = (node: string, id: string): string | undefined =>
     (tables.instances.get(onNode(node, id)) ?? placedPart(tables, node, id))?.service.Service;
