@@ -117,8 +117,13 @@ const FORBIDDEN =
 /** Fixed delays, which make tests flaky on a busy machine. */
 const WAITING =
   /(?<![.\w])set(?:Timeout|Interval)\(|\bwaitFor\(|\bsleep\(realEnv|\btimers\/promises\b|AbortSignal\.timeout/;
-/** Exempt from the delay rule: the polling helpers, the timers of load generators, and a program that tests spawn. */
-const MAY_WAIT = ['shared/testing/', 'test/timing.ts', 'test/e2e/cluster/lock-contender.ts'];
+/** Exempt from the delay rule: the polling helpers, the timers of load generators, and programs that tests spawn. */
+const MAY_WAIT = [
+  'shared/testing/',
+  'test/timing.ts',
+  'test/e2e/cluster/lock-contender.ts',
+  'test/fuzz/costly/turn-probe.ts',
+];
 /** Files that may use the real clock. */
 const MAY_USE_CLOCK = ['shared/env.ts', 'tsup.config.ts'];
 

@@ -1,6 +1,7 @@
 /** The fuzzer from the command line: `npm run fuzz -- --help`. */
 
 import { parseArgs } from 'node:util';
+import { sendCostlyRequests } from './costly/run.ts';
 import { BINARY_DECODERS } from './decoders/binary-decoders.ts';
 import { findCostlyInputs } from './decoders/proportion.ts';
 import { TEXT_DECODERS } from './decoders/text-decoders.ts';
@@ -11,8 +12,10 @@ const HELP = `Sends random HTTP requests, RPCs, gossip messages and DNS queries 
 
   npm run fuzz -- [--seed S] [--batches N] [--first B] [--only ${PROTOCOLS.join('|')}]
   npm run fuzz -- --decoders [--seed S] [--batches N]
+  npm run fuzz -- --costly [--seed S] [--batches N] [--only PATTERN]
 
 With --decoders, it gives N inputs to each decoder in this process, and checks that their cost is in proportion to their size.
+With --costly, it sends up to N valid requests at their limits for each operation whose name matches.
 The seed is random by default. Each problem is reported with the --seed and --first values that reproduce it.
 `;
 
@@ -23,12 +26,23 @@ const { values } = parseArgs({
     first: { type: 'string', default: '0' },
     only: { type: 'string' },
     decoders: { type: 'boolean', default: false },
+    costly: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
 });
 
 if (values.help) console.log(HELP);
-else if (values.decoders) {
+else if (values.costly) {
+  console.log(`seed ${values.seed}`);
+  const { problems } = await sendCostlyRequests({
+    seed: Number(values.seed),
+    casesPerOperation: Number(values.batches),
+    only: values.only === undefined ? undefined : new RegExp(values.only),
+    tell: console.log,
+  });
+  console.log([`${problems.length} problems`, ...problems].join('\n'));
+  process.exit(problems.length === 0 ? 0 : 1);
+} else if (values.decoders) {
   console.log(`seed ${values.seed}`);
   for (const decoder of [...BINARY_DECODERS, ...TEXT_DECODERS]) {
     const problems = await findCostlyInputs(decoder, Number(values.seed), Number(values.batches));

@@ -12,7 +12,7 @@ import type { RpcTarget } from './rpc-inputs.ts';
 import { IDS } from './values.ts';
 
 const TOKEN = '5ec7e700-0000-0000-0000-000000000000';
-const GOSSIP_KEY = Buffer.alloc(32, 7);
+export const GOSSIP_KEY = Buffer.alloc(32, 7);
 /** The heap limit of each process. */
 export const MAX_MB = 400;
 /** Matches the messages of unintended exceptions. */
@@ -29,7 +29,7 @@ const OBJECTS: readonly (readonly [method: string, path: string, body: object])[
 ];
 
 /** Every network except loopback: a random service address may reach a check or a recheck. */
-const OTHER_HOSTS = [
+export const OTHER_HOSTS = [
   ...['0.0.0.0/2', '64.0.0.0/3', '96.0.0.0/4', '112.0.0.0/5', '120.0.0.0/6', '124.0.0.0/7', '126.0.0.0/8'],
   ...['128.0.0.0/1', '2000::/3', '8000::/1'],
 ];
