@@ -159,7 +159,7 @@ export function createServices(runtime: Runtime): Services {
       ),
     start: () => {
       upstream.poller.start();
-      faultWatch ??= watchOwnFaults(live, upstream, layers.tokens, certificateLeftMs, descriptors);
+      faultWatch ??= watchOwnFaults(live, upstream, certificateLeftMs, descriptors);
       reporter.start(faultWatch.current);
       reports ??= reportConsumers(reporter, live, upstream, runtime.logger, callers);
     },

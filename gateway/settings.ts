@@ -394,8 +394,6 @@ const IGNORED_SWITCHES = [
 
 type Value<S> = S extends Setting<infer T> ? T : never;
 export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(typeof SETTINGS)[K]> } & {
-  /** An explicit value is a decision, which gets no warning. */
-  readonly isAclCacheTtlGiven: boolean;
   /** The number of processes, if the divided limits above are the share of one. */
   readonly dividedAmong?: number;
 };
@@ -478,7 +476,6 @@ export function parseSettings(
   requireBoth('Mutual TLS with agents needs', 'nodes', nodesCertPath, nodesKeyPath, ', or neither');
   return Object.freeze({
     ...settings,
-    isAclCacheTtlGiven: findGiven(SETTINGS.aclCacheTtlMs, variables, flags) !== undefined,
     telemetryEndpoint: otlpEndpoint(variables, 'TRACES'),
   });
 }

@@ -4,7 +4,7 @@ import { LocalCluster } from './local-cluster.ts';
 import { LOOPBACK } from './member.ts';
 import { whenInterrupted } from './process.ts';
 import { type AgentPorts, requirePorts } from './programs.ts';
-import { recommendedFlags, recommendedVariables } from './recommended.ts';
+import { recommendedServerFlags, recommendedVariables } from './recommended.ts';
 
 const BASE_PORT = 8500;
 const GATEWAY_PORT = 8500;
@@ -36,7 +36,7 @@ try {
     servers: installation.servers,
     clients: 2,
     gatewayEnv,
-    flagsOf: (name) => recommendedFlags(name.startsWith('server') ? 'server' : 'agent', installation),
+    flagsOf: (name) => (name.startsWith('server') ? recommendedServerFlags(installation) : []),
   });
   await cluster.start();
   print(`${table(cluster)}\n${hints(cluster.firstGateway.url)}`);

@@ -2,8 +2,8 @@
 
 import { assignment, type Installation, recommendedFor } from '../shared/recommended-settings.ts';
 
-export function recommendedFlags(role: 'agent' | 'server', installation: Installation): string[] {
-  return recommendedFor(role, installation).map(({ name, value }) => `-hcl=${assignment(name, value)}`);
+export function recommendedServerFlags(installation: Installation): string[] {
+  return recommendedFor('server', installation).map(({ name, value }) => `-hcl=${assignment(name, value)}`);
 }
 
 /** The user's own variables take precedence. */

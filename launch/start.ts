@@ -2,7 +2,7 @@
 
 import { type LocalProcess, startProcess, whenInterrupted } from './process.ts';
 import { AGENT_PROGRAM, fetchJson, GATEWAY_PROGRAM, requirePorts } from './programs.ts';
-import { recommendedFlags, recommendedVariables } from './recommended.ts';
+import { recommendedServerFlags, recommendedVariables } from './recommended.ts';
 
 const AGENT_HTTP_PORT = 8501;
 const GATEWAY_PORT = 8500;
@@ -40,7 +40,7 @@ function agentArgs(): string[] {
     `-dns-port=${DNS_PORT}`,
     '-log-level=INFO',
     '-ui',
-    ...recommendedFlags('server', installation),
+    ...recommendedServerFlags(installation),
   ];
   return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];
 }

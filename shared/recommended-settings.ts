@@ -1,5 +1,5 @@
 /**
- * The settings that new configurations enable, and whose defaults stay so that existing installations keep working. The
+ * The settings that generated configurations enable. Their defaults are the safer side, or depend on the site. The
  * table feeds `init`, and through it Compose and Helm, the launchers, `doctor` and docs/reference/deployment.md.
  */
 
@@ -14,26 +14,19 @@ export interface Installation {
 type Value = string | number | boolean;
 
 export interface Recommendation {
-  readonly on: 'agent' | 'server' | 'gateway';
+  readonly on: 'server' | 'gateway';
   /** @returns undefined if the setting does not suit the installation */
   readonly value: (installation: Installation) => Value | undefined;
   readonly effect: string;
-  /** The warning of `doctor` that recommends it. Absent if the right value depends on the load. */
+  /** The warning of `doctor` that recommends it. Absent if the right value depends on the load, or the default is safer. */
   readonly warning?: string;
 }
 
 export const RECOMMENDED = {
-  resume_ttl_on_listen: {
-    on: 'agent',
-    value: () => true,
-    effect: 'After a crash, an instance with a TTL check returns as soon as its port opens',
-    warning: 'no-ttl-resumption',
-  },
   undo_window: {
     on: 'server',
     value: () => '24h',
     effect: 'Keeps deleted and overwritten values, including secrets, for `proconsul undo`',
-    warning: 'no-undo',
   },
   'autopilot.min_quorum': {
     on: 'server',
@@ -64,40 +57,35 @@ export const RECOMMENDED = {
     on: 'gateway',
     value: () => '2h',
     effect: 'Without servers, keeps serving DNS and stale reads from stored responses',
-    warning: 'no-outage-discovery',
   },
   GATEWAY_ACL_CACHE_TTL: {
     on: 'gateway',
     value: () => '2h',
     effect: 'Allows stored responses with ACLs. During an outage, a revoked token may then read its own',
-    warning: 'no-outage-discovery',
   },
   GATEWAY_STATE_DIR: {
     on: 'gateway',
     value: ({ dataDir }) => dataDir && `${dataDir.replace(/\/$/, '')}/gateway`,
     effect: 'Keeps stored responses across a restart',
-    warning: 'no-outage-discovery',
   },
 } satisfies Record<string, Recommendation>;
 
 /** Its values appear in the manual and in remedies. */
 export const TYPICAL: Installation = { servers: 3, dataDir: '/var/lib/proconsul' };
 
-/** A server also gets the settings of every agent. */
 export function recommendedFor(
   role: Recommendation['on'],
   installation: Installation,
 ): { name: string; value: Value; effect: string }[] {
   return Object.entries<Recommendation>(RECOMMENDED).flatMap(([name, row]) => {
     const value = row.value(installation);
-    const applies = row.on === role || (row.on === 'agent' && role === 'server');
-    return applies && value !== undefined ? { name, value, effect: row.effect } : [];
+    return row.on === role && value !== undefined ? { name, value, effect: row.effect } : [];
   });
 }
 
-/** In the form of a JSON configuration file. No two settings may share a block. */
-export function recommendedConfig(role: 'agent' | 'server', installation: Installation): object {
-  const trees = recommendedFor(role, installation).map(({ name, value }) =>
+/** A server's settings, in the form of a JSON configuration file. No two settings may share a block. */
+export function recommendedConfig(installation: Installation): object {
+  const trees = recommendedFor('server', installation).map(({ name, value }) =>
     name.split('.').reduceRight<unknown>((inner, key) => ({ [key]: inner }), value),
   );
   return Object.assign({}, ...trees);

@@ -55,8 +55,7 @@ const GATEWAY_SETTINGS = [
 const PARTS = {
   tls: /^(tls|verify_\w+|(ca|cert|key)_file|GATEWAY_NODES_\w+)$/,
   acls: /^(acl|GATEWAY_TOKEN)$/,
-  settings:
-    /^(encrypt|telemetry|resume_ttl_on_listen|undo_window|autopilot|snapshot_agent|GATEWAY_(?!NODES|TOKEN)\w+)$/,
+  settings: /^(encrypt|telemetry|undo_window|autopilot|snapshot_agent|GATEWAY_(?!NODES|TOKEN)\w+)$/,
 };
 const OUTAGE = /no server responds;|failed to list the pool/g;
 const TURN_PROBE = new URL('./turn-probe.mjs', import.meta.url);

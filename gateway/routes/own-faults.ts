@@ -8,12 +8,12 @@ import {
 } from '../../shared/members/conditions.ts';
 import type { GatewayCondition, ReportedCondition } from '../../shared/model/member-report.ts';
 import { recentLosses } from '../../shared/telemetry/recent-losses.ts';
-import { lacksOutageDiscovery } from '../cache/outage-discovery.ts';
-import { readToken, type TokenValidator } from '../cache/token-validator.ts';
+import { readToken } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { credentials, isUnknownToken, jsonOf } from '../http/message.ts';
 import type { Route } from '../http/route.ts';
+import { reportRequest } from '../telemetry/member-reports.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';
 
@@ -28,7 +28,6 @@ export interface OwnFaults extends Timer {
 export function watchOwnFaults(
   live: Dispatch,
   { clock, counters, pool, settings }: Upstream,
-  tokens: Pick<TokenValidator, 'aclsEnabled'>,
   certificateLeftMs = (): number => Number.POSITIVE_INFINITY,
   descriptors?: () => { readonly open: number; readonly limit: number } | undefined,
 ): OwnFaults {
@@ -57,25 +56,29 @@ export function watchOwnFaults(
     const use = descriptors?.();
     if (use !== undefined && use.open >= DESCRIPTOR_WARNING_SHARE * use.limit) kinds.push('descriptors-low');
     if (hasLostLines()) kinds.push('log-lines-lost');
-    if (lacksOutageDiscovery(settings, tokens.aclsEnabled())) kinds.push('no-outage-discovery');
     return kinds.map((kind) => ({ kind }));
   };
   return { ...probes, current };
 }
 
-/** Without a valid token the gateway cannot report to the leader, so it adds that fault to the leader's list itself. */
+/** A gateway whose token the leader refuses cannot report that, so it adds the fault to the leader's list itself. */
 export function withOwnTokenWarning(
   { live, name, settings }: Upstream & { readonly live: Dispatch },
   proxy: Route,
 ): Route {
   return async (c) => {
-    if (!(await isRejected(live, settings.token))) return proxy(c);
+    // An empty report changes nothing. `doctor` reports unreachable servers by itself.
+    const probe = await live(reportRequest({ name }, settings.token)).catch(() => undefined);
+    if (probe?.status !== 403) return proxy(c);
     const exchange = exchangeOf(c);
     const { headers, target } = exchange;
     const response = await live(internalRead(target, credentials(tokenOf(target, headers))));
     const listed = response.status === 200 && jsonOf(response);
     if (!Array.isArray(listed)) return respond(exchange, response);
-    const own: GatewayCondition = { Kind: 'token-rejected', Gateway: name };
+    const own: GatewayCondition = {
+      Kind: isUnknownToken(probe) ? 'token-rejected' : 'token-denied',
+      Gateway: name,
+    };
     const body = new TextEncoder().encode(JSON.stringify([...listed, own]));
     return respond(exchange, { status: 200, headers: ['Content-Type', 'application/json'], body });
   };

@@ -13,7 +13,7 @@ import { credentials, textOf } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { lacksPoolEndpoint } from '../upstream/backend.ts';
-import { type Dispatch, internalRead } from '../upstream/request.ts';
+import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
 
 const STEP_MS = 500;
 const TIMEOUT_MS = 3000;
@@ -118,15 +118,18 @@ export class MemberReporter {
 
   async #send(parts: Omit<MemberReport, 'name'>, dispatch: Dispatch): Promise<void> {
     const { name, settings } = this.#upstream;
-    const bytes = new TextEncoder().encode(JSON.stringify({ name, ...parts }));
-    const response = await dispatch({
-      ...internalRead(MEMBER_REPORT_PATH, credentials(settings.token)),
-      method: 'PUT',
-      body: { kind: 'bytes', bytes, isChunked: false },
-      kind: { ...kindOf('PUT', MEMBER_REPORT_PATH), isOwn: true },
-    });
+    const response = await dispatch(reportRequest({ name, ...parts }, settings.token));
     if (response.status !== 200) throw new RefusedReport(response.status, textOf(response));
   }
+}
+
+export function reportRequest(report: MemberReport, token: string): PoolRequest {
+  return {
+    ...internalRead(MEMBER_REPORT_PATH, credentials(token)),
+    method: 'PUT',
+    body: { kind: 'bytes', bytes: new TextEncoder().encode(JSON.stringify(report)), isChunked: false },
+    kind: { ...kindOf('PUT', MEMBER_REPORT_PATH), isOwn: true },
+  };
 }
 
 class RefusedReport extends Error {

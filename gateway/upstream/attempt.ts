@@ -7,6 +7,7 @@ import type { Env } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { collect } from '../../shared/http/body.ts';
 import { requestMemory } from '../../shared/http/request-memory.ts';
+import type { Logger } from '../../shared/log.ts';
 import type { Counters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
@@ -39,6 +40,7 @@ export interface Upstream extends Env {
    */
   readonly budget: TokenBucket;
   readonly counters: Counters;
+  readonly logger: Logger;
   /** Undefined if lookups are not counted, as on Workers. */
   readonly lookups: LookupCounter | undefined;
   /** Identifies this process to the leader. */

@@ -9,6 +9,7 @@ import {
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
 } from '../../shared/http/request-id.ts';
+import { createLogger } from '../../shared/log.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
@@ -75,7 +76,13 @@ function open(isLongRunning = true, resendsIfEvicted = false): Dispatch {
     sent.push(`${kind.replay} ${requestId ?? 'none'}`);
     return responses.shift() ?? reply(200, 'true');
   };
-  return idempotencyKeys(dispatch, { isLongRunning, resendsIfEvicted, clock: env.clock, token: 'own' })(send);
+  return idempotencyKeys(dispatch, {
+    isLongRunning,
+    resendsIfEvicted,
+    clock: env.clock,
+    logger: createLogger('', [], () => 0),
+    token: 'own',
+  })(send);
 }
 
 describe('request IDs', () => {

@@ -31,7 +31,7 @@ import type { Upstream } from './attempt.ts';
 import type { Dispatch, Layer, PoolRequest } from './request.ts';
 import { unwrappedError } from './retry-rules.ts';
 
-export interface IdempotencyOptions extends Pick<Upstream, 'isLongRunning' | 'clock'> {
+export interface IdempotencyOptions extends Pick<Upstream, 'isLongRunning' | 'clock' | 'logger'> {
   readonly token: string;
   /** Sends a write again under a new key, instead of failing, if the servers have evicted its key or result. */
   readonly resendsIfEvicted?: boolean;
@@ -60,6 +60,8 @@ const MAX_DATACENTERS = 64;
 /** How long to cache the finding that agents do not support sessions. */
 const UNSUPPORTED_MS = 60_000;
 const FAILED_MS = 1000;
+const DENIED =
+  'GATEWAY_TOKEN cannot open a write session, so writes may get 502 during an election; give it session "gateway" write';
 /** Longer than any write can be retried. Settles the keys of requests that Workers cancelled. */
 const KEY_TTL_MS = 15 * 60_000;
 
@@ -71,7 +73,7 @@ const KEY_TTL_MS = 15 * 60_000;
  */
 export function idempotencyKeys(
   dispatch: Dispatch,
-  { isLongRunning, clock, token, resendsIfEvicted }: IdempotencyOptions,
+  { isLongRunning, clock, logger, token, resendsIfEvicted }: IdempotencyOptions,
 ): Layer {
   // Names that never got a session are kept apart, so that made-up names cannot evict a session.
   const usedSlots = new LruCache<string, SessionSlot>(MAX_DATACENTERS);
@@ -81,13 +83,16 @@ export function idempotencyKeys(
     newSlots.get(datacenter) ??
     newSlots.put(datacenter, { notBeforeMs: Number.NEGATIVE_INFINITY });
 
+  let hasLoggedDenial = false;
   const open = async (slot: SessionSlot, datacenter: string): Promise<void> => {
     const limitMs = slot.expectsSlowCommit ? SLOW_OPEN_TIMEOUT_MS : OPEN_TIMEOUT_MS;
     const outcome = await openSession(dispatch, token, datacenter, limitMs);
     // A timeout means a broken link or slow disks, so the limits for the two alternate.
     slot.expectsSlowCommit = outcome === 'failed' && !slot.expectsSlowCommit;
+    if (outcome === 'denied' && !hasLoggedDenial) logger.warn(DENIED);
+    hasLoggedDenial ||= outcome === 'denied';
     if (outcome === 'unsupported') slot.notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
-    else if (outcome === 'failed') slot.notBeforeMs = clock.monotonicMs() + FAILED_MS;
+    else if (typeof outcome === 'string') slot.notBeforeMs = clock.monotonicMs() + FAILED_MS;
     else usedSlots.put(datacenter, slot).session ??= { id: outcome.session, open: new Map(), next: 1 };
   };
   const opened = (slot: SessionSlot, datacenter: string): Promise<void> => {
@@ -214,6 +219,7 @@ const OPEN_SESSION: PoolRequest = {
 
 /**
  * - `unsupported`: the agents have no write sessions
+ * - `denied`: the token is unknown, or may write nothing
  * - `failed`: a transient failure
  */
 async function openSession(
@@ -221,11 +227,12 @@ async function openSession(
   token: string,
   datacenter: string,
   limitMs: number,
-): Promise<{ readonly session: string } | 'unsupported' | 'failed'> {
+): Promise<{ readonly session: string } | 'unsupported' | 'denied' | 'failed'> {
   try {
     const target = WRITE_SESSION_PATH + (datacenter && `?dc=${encodeURIComponent(datacenter)}`);
     const response = await dispatch({ ...OPEN_SESSION, target, headers: credentials(token), limitMs });
     if (response.status === 404 || response.status === 405) return 'unsupported';
+    if (response.status === 403) return 'denied';
     if (response.status !== 200 || !isBuffered(response)) return 'failed';
     const body = jsonOf(response);
     const session = isRecord(body) ? body.ID : undefined;

@@ -93,6 +93,7 @@ export function createUpstream({
     name,
     mode: givenName === undefined ? 'embedded' : 'standalone',
     counters: createCounters(),
+    logger,
     lookups:
       isLongRunning && settings.consumerReportIntervalMs > 0 ? new LookupCounter(env.clock) : undefined,
     latencies: new RecentLatencies(),

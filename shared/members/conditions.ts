@@ -1,7 +1,6 @@
 /** Declares the conditions of gateways, for the leader, `doctor`, the web UI and docs/reference/doctor.md. */
 
 import type { GatewayCondition } from '../model/member-report.ts';
-import { advice } from '../recommended-settings.ts';
 
 const HOUR_MS = 3_600_000;
 export const CERTIFICATE_WARNING_MS = 30 * 24 * HOUR_MS;
@@ -61,6 +60,12 @@ export const GATEWAY_FINDINGS = {
     remedy:
       'Start the gateway or a replacement, or run `proconsul doctor` through it, which also checks its clock. If it is gone for good, run `proconsul force-leave -gateway NAME`.',
   },
+  'gateway-token-denied': {
+    severity: 'warning',
+    when: "The queried gateway's token lacks a permission, so it cannot report to the leader. Without any write permission, it cannot retry writes safely either, and some get 502 during an election.",
+    remedy:
+      'Add `session "gateway" { policy = "write" }` to the policy of its `GATEWAY_TOKEN`. It needs no restart.',
+  },
   'agent-never-reached': {
     severity: 'warning',
     when: "A gateway has not reached a live agent since it started, so its `/v1/agent` lists omit that agent's services.",
@@ -72,11 +77,6 @@ export const GATEWAY_FINDINGS = {
     when: "In the last day, and since the last election, one address had over 200 held requests at a gateway without a limit. They can use up a proxy's connections.",
     remedy:
       "The gateway's log names the address. Set `GATEWAY_MAX_HELD_PER_ADDRESS` to fit that proxy's connection limit.",
-  },
-  'no-outage-discovery': {
-    severity: 'warning',
-    when: 'With ACLs, a gateway has the default `GATEWAY_ACL_CACHE_TTL`, so its DNS and stale reads fail while the servers are down.',
-    remedy: `Set ${advice('GATEWAY_ACL_CACHE_TTL')}, ${advice('GATEWAY_STALE_IF_ERROR')} and, for the standalone gateway, ${advice('GATEWAY_STATE_DIR')}. If a revoked token must never read a stored response, set the first to \`1s\`. See docs/gateway/outages.md.`,
   },
 } satisfies Record<string, Declaration>;
 export type GatewayFinding = keyof typeof GATEWAY_FINDINGS;
@@ -98,6 +98,11 @@ export const GATEWAY_CONDITIONS = {
   'certificate-ended': { ...STATE, finding: 'certificate-ended', text: 'a certificate has expired' },
   'certificate-ends': { ...STATE, finding: 'certificate-ends', text: 'a certificate expires within 30 days' },
   'token-rejected': { ...STATE, finding: 'token-rejected', text: 'the servers reject its GATEWAY_TOKEN' },
+  'token-denied': {
+    ...STATE,
+    finding: 'gateway-token-denied',
+    text: 'its GATEWAY_TOKEN lacks session "gateway" write',
+  },
   'dns-token-rejected': {
     ...STATE,
     finding: 'token-rejected',
@@ -119,11 +124,6 @@ export const GATEWAY_CONDITIONS = {
     ...STATE,
     finding: 'descriptors-low',
     text: 'its file descriptors are nearly used up',
-  },
-  'no-outage-discovery': {
-    ...STATE,
-    finding: 'no-outage-discovery',
-    text: 'discovery will fail without servers, because GATEWAY_ACL_CACHE_TTL is not set',
   },
   'held-requests': { ...EVENT, finding: 'held-requests', text: 'it has many held requests from one address' },
   missing: {

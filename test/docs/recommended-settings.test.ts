@@ -20,7 +20,7 @@ test('the manual lists every recommended setting', async () => {
   const page = join(ROOT, 'docs/reference/deployment.md');
   const rows = ROWS.map(
     ([name, { on, effect, warning }]) =>
-      `| ${advice(name)} | ${on} | ${effect} | ${warning ? `\`${warning}\`` : 'None; see [Sizing](#sizing)'} |\n`,
+      `| ${advice(name)} | ${on} | ${effect} | ${warning ? `\`${warning}\`` : 'None'} |\n`,
   );
   const text = readFileSync(page, 'utf8');
   const table = /(?<=\| Setting \| On every .*\n.*\n)(\|.*\n)*/;
@@ -35,7 +35,7 @@ test.each(ROWS.filter(([, { warning }]) => warning))('doctor recommends %s', (na
 
 test("a server's configuration has all of its settings", () => {
   for (const { name, value } of recommendedFor('server', TYPICAL))
-    expect(recommendedConfig('server', TYPICAL)).toHaveProperty(name, value);
+    expect(recommendedConfig(TYPICAL)).toHaveProperty(name, value);
 });
 
 test('Compose overrides only the state directory', () => {

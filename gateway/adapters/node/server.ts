@@ -5,12 +5,10 @@ import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
-import { GATEWAY_CONDITIONS } from '../../../shared/members/conditions.ts';
 import { logOutput } from '../../../shared/node/log-output.ts';
 import { limitRequestMemory } from '../../../shared/node/request-admission.ts';
 import { surviveUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import { logSkippedTuning, tuneV8 } from '../../../shared/node/v8-tuning.ts';
-import { lacksOutageDiscovery } from '../../cache/outage-discovery.ts';
 import { settingWarnings } from '../../setting-warnings.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
 import { withEnvFile } from './env-file.ts';
@@ -42,8 +40,6 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   surviveUnhandledRejections(logger);
   if (cluster.isPrimary)
     for (const warning of settingWarnings(settings, 'standalone', process.env, args)) logger.warn(warning);
-  if (cluster.isPrimary && lacksOutageDiscovery(settings))
-    logger.warn(`with ACLs, ${GATEWAY_CONDITIONS['no-outage-discovery'].text}; see docs/gateway/outages.md`);
   if (cluster.isPrimary) logSkippedTuning(logger);
   // Without a listener Node would open its debugger.
   process.on('SIGUSR1', (signal) =>

@@ -226,7 +226,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     const { cert, key } = await agentCertificate(authority, validity, datacenter, address);
     const config = {
       ...shared,
-      ...recommendedConfig(address === undefined ? 'agent' : 'server', installation),
+      ...(address !== undefined && recommendedConfig(installation)),
       ...listenerSettings(address),
       tls: {
         defaults: {

@@ -15,8 +15,6 @@ useSecuredCluster();
 
 const RULES = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
 const NO_BACKUP = { Name: 'no-backup', Text: 'scheduled snapshots are off on server' };
-const NO_RESUMPTION = { Name: 'no-ttl-resumption', Text: expect.stringContaining('server') };
-const NO_UNDO = { Name: 'no-undo', Text: '`undo_window` is not set on server' };
 
 const folder = temporaryFolder();
 let server: TestAgent;
@@ -113,8 +111,6 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   expect((await report(server, token)).Warnings).toMatchObject([
     { Name: 'dns-answer-size', Text },
     NO_BACKUP,
-    NO_UNDO,
-    NO_RESUMPTION,
   ]);
   expect(await findings('dns-')).toEqual([]);
   expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
@@ -124,7 +120,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   await expect
     .poll(() => report(server, secret), { interval: 1000 })
     .toMatchObject({
-      Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
+      Warnings: [NO_BACKUP],
       Unseen: [
         'DNS answer sizes of the services that the token cannot read',
         expect.stringMatching(/^lookups of services .*'service:read'/),
@@ -140,7 +136,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   ]);
   await waitForLeader(client);
   expect(await report(client, token)).toMatchObject({
-    Warnings: [{ Name: 'service-down' }, NO_BACKUP, NO_UNDO, NO_RESUMPTION],
+    Warnings: [{ Name: 'service-down' }, NO_BACKUP],
     Unseen: [],
   });
 });

@@ -47,17 +47,22 @@ async function tokenWith(Name: string, Rules: string): Promise<string> {
   return (await cluster.call(strict, 'acl/token', { Policies: [{ Name }] })).SecretID;
 }
 
-test('a gateway whose ACL cache TTL is unset gets a warning, and one that sets the default does not', async () => {
-  const explicit = await cluster.gateway('explicit', { GATEWAY_ACL_CACHE_TTL: '1s' });
-  const unset = await cluster.gateway('unset', { GATEWAY_ACL_CACHE_TTL: '' });
-  for (const gateway of [explicit, unset]) gateway.start();
+test('a gateway whose token cannot open a write session says so, until its policy allows that', async () => {
+  const rules = 'node_prefix "" { policy = "read" } agent_prefix "" { policy = "read" }';
+  const gateway = await cluster.gateway('read-only', { GATEWAY_TOKEN: await tokenWith('read-only', rules) });
+  gateway.start();
   await cluster.waitUntilReady();
-  await expect.poll(doctor, { interval: 2000 }).toMatch(/no-outage-discovery.*GATEWAY_ACL_CACHE_TTL=2h/s);
-  expect([explicit, unset].map(({ process }) => process.output().includes('TTL is not set'))).toEqual([
-    false,
-    true,
-  ]);
-  for (const gateway of [explicit, unset]) await gateway.process.stop('SIGTERM');
+  const doctor = async () => (await cluster.cli(gateway, ['doctor'])).output;
+  expect(await cluster.call(gateway, 'kv/counter?cas=0', 1)).toBe(true);
+  await expect.poll(() => gateway.process.output()).toContain('GATEWAY_TOKEN cannot open a write session');
+  expect(await doctor()).toMatch(/^Warning: gateway-token-denied: .*session "gateway"/m);
+  const { ID } = await cluster.call(strict, 'acl/policy/name/read-only');
+  await cluster.call(strict, `acl/policy/${ID}`, {
+    Name: 'read-only',
+    Rules: `${rules} session "gateway" { policy = "write" }`,
+  });
+  await expect.poll(doctor, { interval: 2000 }).not.toContain('gateway-token-denied');
+  await gateway.process.stop('SIGTERM');
 });
 
 describe('an ID on several agents', () => {

@@ -70,16 +70,3 @@ export const OLD_BACKUP: FindingKind = {
     return status?.kind === 'found' && status.isOld ? [describeBackup(status)] : [];
   },
 };
-
-export const NO_UNDO: FindingKind = {
-  name: 'no-undo',
-  severity: 'warning',
-  when: 'A server keeps no previous values, so `proconsul undo` cannot revert the changes made while it leads.',
-  remedy: `Set ${advice('undo_window')} on every server, unless deleted secrets must not stay that long. See docs/guides/undo.md.`,
-  find({ agents }: ClusterFacts): string[] {
-    const names = agents.flatMap(({ self: { Config, DebugConfig } }) =>
-      Config.Server && !DebugConfig.DevMode && DebugConfig.UndoWindow === '0s' ? Config.NodeName : [],
-    );
-    return names.length === 0 ? [] : [`\`undo_window\` is not set on ${names.join(', ')}`];
-  },
-};

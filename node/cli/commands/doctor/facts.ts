@@ -75,11 +75,9 @@ interface Settings extends DnsDebugConfig {
   readonly HTTPAddrs: readonly string[];
   readonly HTTPSAddrs: readonly string[];
   readonly LeaveOnTerm: boolean;
-  readonly ResumeTTLOnListen?: boolean;
   readonly RPCBindAddr: string;
   readonly TLS: Readonly<Record<'HTTPS' | 'InternalRPC', { readonly VerifyIncoming: boolean }>>;
   readonly Telemetry: { readonly DisableHostname: boolean; readonly PrometheusRetentionTime?: string };
-  readonly UndoWindow?: string;
 }
 
 export interface ClusterFacts {

@@ -9,7 +9,7 @@ import {
   SYNC_REFUSED,
   VERSIONS_DIFFER,
 } from './agents.ts';
-import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
+import { NO_BACKUP, OLD_BACKUP } from './backups.ts';
 import { CERTIFICATE_ENDED, CERTIFICATE_ENDS, CONNECT_ROOT_ENDED } from './certificates.ts';
 import { GATEWAY_SILENT, HEALTH_NOT_CURRENT, TOKEN_REJECTED } from './client-faults.ts';
 import { CLOCKS_DIFFER, WRONG_CLOCK } from './clocks.ts';
@@ -24,7 +24,7 @@ import {
   GATEWAY_UNREACHABLE,
   LEADER_UNREACHABLE,
 } from './floating.ts';
-import { AGENT_NEVER_REACHED, GATEWAY_MISSING, HELD_REQUESTS, NO_OUTAGE_DISCOVERY } from './gateways.ts';
+import { AGENT_NEVER_REACHED, GATEWAY_MISSING, GATEWAY_TOKEN_DENIED, HELD_REQUESTS } from './gateways.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
@@ -51,7 +51,6 @@ import {
   SERVER_UNHEALTHY,
 } from './servers.ts';
 import { DISK_FILLING, DISK_FULL, DISK_STALLED, SLOW_DISK, STORAGE_QUOTA } from './storage.ts';
-import { NO_TTL_RESUMPTION } from './ttl-resumption.ts';
 
 const ALL: readonly FindingKind[] = [
   NO_SERVERS,
@@ -108,6 +107,7 @@ const ALL: readonly FindingKind[] = [
   CALLER_OVERLOAD,
   SERVICE_DOWN,
   LEFT_IN_CONSUL,
+  GATEWAY_TOKEN_DENIED,
   AGENT_NEVER_REACHED,
   CONSUMERS_DOWN,
   UNKNOWN_NAME,
@@ -116,9 +116,6 @@ const ALL: readonly FindingKind[] = [
   LARGE_SERVICES,
   NO_BACKUP,
   OLD_BACKUP,
-  NO_OUTAGE_DISCOVERY,
-  NO_UNDO,
-  NO_TTL_RESUMPTION,
   MIN_QUORUM_TOO_HIGH,
 ];
 

@@ -21,7 +21,7 @@ export const AGENT_NEVER_REACHED = reported('agent-never-reached');
 
 export const HELD_REQUESTS = reported('held-requests');
 
-export const NO_OUTAGE_DISCOVERY = reported('no-outage-discovery');
+export const GATEWAY_TOKEN_DENIED = reported('gateway-token-denied');
 
 export interface QueriedGateway {
   readonly clock: ClockFacts;
