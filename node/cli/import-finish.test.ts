@@ -35,7 +35,7 @@ test('a repeated -finish -force marks the copies that an interrupted one did not
     await finishAgain(FINISHED_LEDGER, [placeholder('a', LEFT_BEHIND), placeholder('b', '')]),
   ).toMatchObject({
     code: 0,
-    out: expect.stringContaining('Left behind: "web" on b'),
+    out: expect.stringMatching(/Left behind: "web" on b.* -node=b -whole-node\n/s),
     writes: [{ Node: 'b', Check: { Notes: LEFT_BEHIND } }],
   });
 });

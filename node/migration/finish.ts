@@ -11,6 +11,7 @@ import {
   isMarked,
   type LeftInstance,
   markLeftBehind,
+  nodeRemovalCommand,
   placeholdersIn,
   removalCommand,
 } from './left-behind.ts';
@@ -173,14 +174,23 @@ async function removeStandIns(client: ApiClient): Promise<void> {
 const unmovedText = (nodes: readonly Fields[]) =>
   nodes.map(({ Node }) => printableLine(`Still in Consul, and no longer updated here: ${Node}`)).join('');
 
+function nodeRemovalText(placeholders: readonly Fields[]): string {
+  if (placeholders.length === 0) return '';
+  return [
+    "These nodes stay in the catalog and in DNS. Once a node's Consul agent has stopped for good, remove it with all its instances:",
+    ...placeholders.map(({ Node }) => `  ${nodeRemovalCommand(String(Node))}`),
+    '',
+  ].join('\n');
+}
+
 function leftBehindText(placeholders: readonly Fields[]): string {
   const instances = placeholders.flatMap(instancesOf);
-  if (instances.length === 0) return '';
+  if (instances.length === 0) return nodeRemovalText(placeholders);
   return [
     ...instances.map((each) => `Left behind: ${describeLeft(each)}`),
     'These copies keep their last health status, even after the instance stops. Register each instance in this cluster, or remove its copy:',
     ...instances.map((each) => `  ${removalCommand(each)}`),
-    '',
+    nodeRemovalText(placeholders),
   ].join('\n');
 }
 

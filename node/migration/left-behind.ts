@@ -71,6 +71,10 @@ export function removalCommand({ id, node }: LeftInstance): string {
   return `proconsul catalog deregister -node=${quoted(node)} -service-id=${quoted(id)}`;
 }
 
+export function nodeRemovalCommand(node: string): string {
+  return `proconsul catalog deregister -node=${quoted(node)} -whole-node`;
+}
+
 /** Control characters are escaped, because any replacement would name another instance. */
 function quoted(word: string): string {
   if (/^[\w.:@/-]+$/.test(word)) return word;

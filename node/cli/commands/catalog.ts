@@ -95,20 +95,26 @@ const services = clientCommand({
 });
 
 const deregister = clientCommand({
-  synopsis: 'Removes an instance that has no agent',
-  usage: `Usage: proconsul catalog deregister -node=NAME -service-id=ID [options]
+  synopsis: 'Removes an instance or a node that has no agent',
+  usage: `Usage: proconsul catalog deregister -node=NAME (-service-id=ID | -whole-node) [options]
 
   Removes an instance and its checks from the catalog, such as an external
   service or a copy that a migration has left behind. An agent would register
   its own instance again: use "proconsul services deregister" for those.`,
-  flags: { node: text('Name of the node.'), 'service-id': text('ID of the instance.') },
+  flags: {
+    node: text('Name of the node.'),
+    'service-id': text('ID of the instance.'),
+    'whole-node': bool('Remove the node, with all its instances, checks and sessions.'),
+  },
   maxArgs: 0,
-  async run({ client, flags: { node: Node, 'service-id': ServiceID } }) {
-    // Without an ID, the request would remove the whole node.
-    if (Node === '' || ServiceID === '') throw new Error('Both -node and -service-id are required.');
+  async run({ client, flags: { node: Node, 'service-id': ServiceID, 'whole-node': isWhole } }) {
+    // An ID that is empty by mistake must not remove the whole node.
+    if (Node === '' || (ServiceID === '') !== isWhole)
+      throw new Error('Give -node, and either -service-id or -whole-node.');
+    const [kind, name] = isWhole ? ['node', Node] : ['service', ServiceID];
     const removed = client.write('PUT', '/v1/catalog/deregister', {}, { Node, ServiceID });
-    await withErrorPrefix(`Error deregistering service ${JSON.stringify(ServiceID)}`, removed);
-    return `Deregistered service: ${ServiceID}\n`;
+    await withErrorPrefix(`Error deregistering ${kind} ${JSON.stringify(name)}`, removed);
+    return `Deregistered ${kind}: ${name}\n`;
   },
 });
 

@@ -79,7 +79,7 @@ export function planObjects(
       ? unrecordedIndexOf(objectsOf(source), present, ledger)
       : undefined;
   const origins = new Origins(ledger, source, target, unrecorded);
-  const { contents, renamed } = withFreeNames(source, target, origins, overwrite);
+  const { contents, renamed } = withFreeNames(withHigherQuorum(source, target), target, origins, overwrite);
   const plan: ObjectPlan = {
     old: objectsOf(contents),
     present,
@@ -109,6 +109,15 @@ export function planObjects(
   const prefixes = [...kinds.map((kind) => `${kind}/`), ...(hasConfig ? [INTENTION_RECORDS] : [])];
   const recorded = prefixes.flatMap((prefix) => ledger.namesUnder(prefix).map((name) => prefix + name));
   return { ...plan, obsolete: recorded.filter((name) => !inUse.has(name)) };
+}
+
+/** `min_quorum` belongs to a cluster's own number of servers, so Consul's default of 0 must not replace it. */
+function withHigherQuorum(source: Contents, target: Contents): Contents {
+  const MinQuorum = Number(target.autopilot[0]?.MinQuorum ?? 0);
+  const autopilot = source.autopilot.map((each) =>
+    Number(each.MinQuorum ?? 0) < MinQuorum ? { ...each, MinQuorum } : each,
+  );
+  return { ...source, autopilot };
 }
 
 /** Adds the kind's writes to the plan. @returns its deletions */

@@ -153,6 +153,15 @@ describe('objects', () => {
     expect(plan(cluster({ tokens: [] }), target, records)).toMatchObject({ changes: [], obsolete: [] });
   });
 
+  test("the target keeps a higher min_quorum, and takes Consul's other autopilot settings", () => {
+    const settings = (MinQuorum, MaxTrailingLogs) =>
+      cluster({ autopilot: [{ MinQuorum, MaxTrailingLogs, CreateIndex: 5, ModifyIndex: 5 }] });
+    const written = (source) => plan(source, settings(5, 250)).changes.map(({ wanted }) => wanted.value);
+    expect(written(settings(0, 250))).toEqual([]);
+    expect(written(settings(0, 9))).toMatchObject([{ MinQuorum: 5, MaxTrailingLogs: 9 }]);
+    expect(written(settings(7, 250))).toMatchObject([{ MinQuorum: 7 }]);
+  });
+
   test('an unrecorded copy casts doubt on the objects between the initial ones and this run', () => {
     const first = plan(policies(['a', 1]), policies(['initial', 4], ['a', 9], ['b', 10]));
     expect(first).toMatchObject({ changes: [], unknown: ['policies: b'] });
