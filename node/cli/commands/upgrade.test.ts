@@ -111,6 +111,14 @@ test('sets the exit code and prints the obstacles or the next server', async () 
   expect(await check(old)).toEqual([0, 'Any server may be stopped now; next is s2\n']);
   const done = old.map((each) => ({ ...each, version: PRODUCT_VERSION }));
   expect(await check(done)).toEqual([0, `All servers run ${PRODUCT_VERSION}\n`]);
+  const clients = [
+    { node: 'c1', status: 'alive', version: '0.10.0' },
+    { node: 'c2', status: 'alive', version: PRODUCT_VERSION },
+  ];
+  expect(await check(done, undefined, clients)).toEqual([
+    0,
+    `All servers run ${PRODUCT_VERSION}\nClient agent c1 runs 0.10.0\n`,
+  ]);
   expect(await check(old.slice(0, 1))).toEqual([
     1,
     expect.stringMatching(/^Not now:\n {2}without one more, 0 of 1/),

@@ -5,11 +5,13 @@ import { someOf } from '../../../shared/consumers/describe.ts';
 import { pause } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { UNKNOWN_HEALTH_PATH } from '../../../shared/health/unknown-health.ts';
+import { POOL_PATH } from '../../../shared/model/api/support.ts';
 import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
 import { levelOfRelease, MIN_PEER_LEVEL, UPGRADE_STEP } from '../../../shared/wire/protocol-level.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
+import { printableLine } from '../../cli-runtime/table.ts';
 import {
   OPEN_PORT_PROBLEM,
   OPEN_PORT_REMEDY,
@@ -43,7 +45,7 @@ const RECHECK_DELAY_MS = 1000;
 async function serversNow(client: ApiClient): Promise<readonly Server[]> {
   type State = { Servers: Readonly<Record<string, Omit<Server, 'version'>>> };
   // The pool comes first: it needs no leader, and an upgraded server among outdated ones has none.
-  const pool = await client.get<PoolAgent[]>('/v1/internal/proconsul/pool');
+  const pool = await client.get<PoolAgent[]>(POOL_PATH);
   const outdated = pool
     .filter(({ status, version = '' }) => status === 'alive' && levelOfRelease(version) < MIN_PEER_LEVEL)
     .map(({ node, version }) => `${node} (${version || 'unknown version'})`);
@@ -103,7 +105,7 @@ const check = clientCommand({
   Checks that SERVER, a name or an ID, can be stopped for an upgrade: the other
   servers have a quorum, have caught up, and all agents run versions compatible
   with this binary. Without SERVER, checks that any one server can be stopped
-  and names the next one to upgrade.
+  and names the next one to upgrade, or else the client agents that remain.
 
   Exits with 0 if it is safe. Otherwise prints the reasons and exits with 1.
   With ACLs the token needs 'operator:read' and 'node:read', and 'agent:read'
@@ -137,9 +139,11 @@ const check = clientCommand({
     await noteLostChecks(client, io);
     if (stopped !== undefined) return `${stopped.Name} may be stopped now\n`;
     const next = nextOf(servers, PRODUCT_VERSION);
-    return next === undefined
-      ? `All servers run ${PRODUCT_VERSION}\n`
-      : `Any server may be stopped now; next is ${next.Name}\n`;
+    if (next !== undefined) return `Any server may be stopped now; next is ${next.Name}\n`;
+    const remaining = (await client.get<PoolAgent[]>(POOL_PATH))
+      .filter(({ status, version }) => status === 'alive' && version !== PRODUCT_VERSION)
+      .map(({ node, version }) => printableLine(`Client agent ${node} runs ${version}`));
+    return `All servers run ${PRODUCT_VERSION}\n${remaining.sort().join('')}`;
   },
 });
 

@@ -1,5 +1,6 @@
 /** The findings about agents' membership, catalog records and versions. */
 
+import { someOf } from '../../../../shared/consumers/describe.ts';
 import { DESCRIPTOR_WARNING_SHARE } from '../../../../shared/members/conditions.ts';
 import { printable } from '../../../cli-runtime/table.ts';
 import { FAILED, gauge } from './facts.ts';
@@ -54,8 +55,10 @@ export const VERSIONS_DIFFER: FindingKind = {
   when: 'Agents have different versions, as during an upgrade.',
   remedy: 'Finish the upgrade, servers first: `proconsul upgrade check` shows which agent to upgrade next.',
   find({ versions }) {
-    const all = [...new Set(versions)].sort().map((version) => version || 'unknown');
-    return all.length < 2 ? [] : [`agents have the versions ${all.join(', ')}`];
+    const all = [...Map.groupBy(versions, ({ version }) => version || 'unknown')].map(
+      ([version, agents]) => `${version} (${someOf(agents.map(({ node }) => node).sort())})`,
+    );
+    return all.length < 2 ? [] : [printable(`agents have the versions ${all.sort().join(', ')}`)];
   },
 };
 

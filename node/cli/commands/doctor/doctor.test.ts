@@ -32,6 +32,7 @@ interface Changes {
   readonly storeMs?: number;
   readonly disk?: object;
   readonly aheadMs?: number;
+  readonly isLeader?: boolean;
 }
 
 /** Returns the facts of a healthy server with the given overrides. */
@@ -42,7 +43,10 @@ function server(name: string, changes: Changes = {}): AgentFacts {
     self: {
       Config: { NodeName: name, NodeID: `id of ${name}`, Server: true },
       DebugConfig: { ...DEBUG_CONFIG, ...settings },
-      Stats: { serf_lan: { encrypted: 'true', health_score: '0', ...gossip } },
+      Stats: {
+        consul: { leader: String(changes.isLeader) },
+        serf_lan: { encrypted: 'true', health_score: '0', ...gossip },
+      },
     },
     metrics: {
       Timestamp: '',
@@ -95,7 +99,7 @@ const HEALTHY: ClusterFacts = {
   agents: [server('n1'), server('n2'), server('n3')],
   leader: '10.0.0.1:8300',
   members: [member('n1'), member('n2'), member('n3')],
-  versions: ['0.2.0', '0.2.0'],
+  versions: ['n1', 'n2'].map((node) => ({ node, version: '0.2.0' })),
   autopilot: quorum(3),
   // Harmless while all members share one address.
   hostBound: [{ ID: 'web', HasAddress: false, LocalChecks: ['ping'] }],
@@ -123,6 +127,10 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   [
     { leader: '', autopilot: undefined },
     { 'no-leader': 'the cluster has no leader and cannot accept writes' },
+  ],
+  [
+    { ...leaderless(['n1', 'n2'], 3), ...second({ isLeader: true }) },
+    { 'cut-off': 'n1, which advertises 10.0.0.1, knows no leader, but n2 leads' },
   ],
   [leaderless(['n1'], 3), { 'no-leader': `${NO_LEADER}; start at least 1 of n2 (h2:8300), n3 (h3:8300)` }],
   [leaderless(['n1', 'n3'], 2), { 'no-leader': `${NO_LEADER}; start n2 (h2:8300)` }],
@@ -328,8 +336,8 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { 'late-gossip': 'n2: gossip is degraded, with a health score of 3' },
   ],
   [
-    { versions: ['0.3.0', '', '0.2.0', '0.3.0'] },
-    { 'versions-differ': 'agents have the versions unknown, 0.2.0, 0.3.0' },
+    { versions: ['0.3.0', '', '0.2.0', '0.3.0'].map((version, i) => ({ node: `n${i}`, version })) },
+    { 'versions-differ': 'agents have the versions 0.2.0 (n2), 0.3.0 (n0, n3), unknown (n1)' },
   ],
   [second({ gauges: { 'state.bytes': 79, 'state.max_bytes': 100 } }), {}],
   [
@@ -494,7 +502,18 @@ describe('doctor', () => {
     const { out } = await runCli(['doctor', '-token=secret'], target);
     expect(out).toMatch(/^wrong-clock: the clock of c1 is 48h\w+ ahead of/);
     expect(out).toMatch(/^Not checked: the clock of remote \(/m);
-    expect(silent.requests.map(({ headers }) => headers['x-consul-token'])).toEqual([undefined]);
+    expect(silent.requests.map(({ headers }) => headers['x-consul-token'])).toEqual([undefined, undefined]);
+  });
+
+  test('examines a client that is open to everybody, and lists the others as not checked', async () => {
+    const open = await start(server('c1', { settings: { ...OPEN, EnableRemoteScriptChecks: true } }));
+    const clients = ['c1', 'c2'].map((name) => ({ ...pooled(name, open.address), role: 'client' }));
+    const members = ['c1', 'c2'].map((name) => ({ ...member(name), Addr: '127.0.0.1' }));
+    const target = await start(server('n1'), clients, { 'GET /v1/agent/members': { body: members } });
+    const { code, out } = await runCli(['doctor', '-token=secret'], target);
+    expect([code, out]).toEqual([1, expect.stringMatching(/^scripts-for-everybody: c1: /m)]);
+    expect(out).toMatch(/^Not checked: the settings and disks of c2 \(/m);
+    expect(open.requests.filter(({ headers }) => headers['x-consul-token'])).toEqual([]);
   });
 
   test.each([
@@ -508,7 +527,7 @@ describe('doctor', () => {
     const { code, out } = await runCli(['doctor'], target);
     expect([code, out]).toEqual([
       0,
-      expect.stringMatching(/^No findings for n1, .*\nNot checked: .*n2.*\n$/),
+      expect.stringMatching(/^No findings for n1, .*\n(Not checked: .*n2.*\n)+$/),
     ]);
   });
 
@@ -517,6 +536,7 @@ describe('doctor', () => {
     const plain = await runCli(['doctor'], target);
     expect(await runCli(['doctor', '-accept=disk-full'], target)).toEqual({ ...plain, code: 0 });
     expect(await runCli(['doctor', '-accept=readable-tokens'], target)).toEqual({ ...plain, code: 1 });
+    expect(await runCli(['doctor', '-accept=min-quorum'], target)).toEqual({ ...plain, code: 1 });
     expect(await runCli(['doctor', '-accept=disk-ful'], target)).toMatchObject({
       code: 1,
       out: '',
@@ -706,8 +726,9 @@ test('docs/reference/doctor.md lists every finding', async () => {
 \`proconsul doctor\` checks a running agent and its servers through their HTTP APIs. It is read-only and lists findings by
 severity. It exits with 0 if there are no findings and with 1 otherwise. Use \`-format=json\` for machine-readable output.
 
-With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. The report says \`All is well\` only if it
-covers every agent and gateway. Otherwise it says \`No findings\` and lists the others as not checked, which does not change the exit
+With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. \`All is well\` names the agents that were examined,
+and appears only if every other agent and gateway reports to the leader. Otherwise the report says \`No findings\`. The token is sent only to servers, so other
+client agents are examined only if they respond without one, and at most 256. The rest are listed as not checked, which does not change the exit
 status. Run the command at those as well. Checks that Consul or an older release does not support are listed in the same way.
 Consul before 1.12 cannot be examined.
 

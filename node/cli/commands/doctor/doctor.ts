@@ -28,17 +28,19 @@ import { readFailedDatacenters } from './datacenters.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { isClusterFailure } from './failed-checks.ts';
 import type { FindingKind } from './finding.ts';
-import { FINDINGS, WARNINGS } from './findings.ts';
+import { FINDINGS, REMOVED_FINDINGS, WARNINGS } from './findings.ts';
 import { readGatewayConditions, readQueriedGateway } from './gateways.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport } from './load.ts';
 import { readOutages } from './outages.ts';
 import { readMistakes, registrationNotes } from './registrations.ts';
-import { unexamined, verdictOf } from './verdict.ts';
+import { unexamined, unexaminedSettings, verdictOf } from './verdict.ts';
 import type { RaftServer } from './voters.ts';
 
 /** Keeps an unreachable server from blocking the report. */
 const TIMEOUT_MS = 5000;
+/** Client agents that are examined. The others are listed as not checked. */
+const MAX_CLIENTS = 256;
 /** The findings that the lists of callers and prefixes explain. */
 const LOAD_FINDINGS = [CALLER_OVERLOAD.name, 'storage-quota'];
 
@@ -94,7 +96,8 @@ export const command = defineCommand({
   async run({ flags, io, isGiven }) {
     const { accept, format, load: wantsLoad, ...clientFlags } = flags;
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
-    const unknown = accept.find((name) => ![...FINDINGS, ...WARNINGS].some((kind) => kind.name === name));
+    const known = [...FINDINGS, ...WARNINGS].map(({ name }) => name).concat(REMOVED_FINDINGS);
+    const unknown = accept.find((name) => !known.includes(name));
     if (unknown !== undefined) throw new Error(`Unknown finding in -accept: ${JSON.stringify(unknown)}`);
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
     return diagnose(await createApiClient(given, io), io, format, wantsLoad, accept);
@@ -120,7 +123,7 @@ export async function diagnose(
   const isHealthy = findings.length === 0;
   const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
   const load = wantsLoad || isLoaded ? facts.load : undefined;
-  unseen.push(...unexamined({ ...facts, gatewayClock: gateway?.clock }));
+  unseen.push(...unexamined({ ...facts, gatewayClock: gateway?.clock }), ...unexaminedSettings(facts));
   if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
   const backup = backupStatus(facts);
   if (backup?.kind === 'unknown') unseen.push(`backups (${backup.reason})`);
@@ -202,9 +205,11 @@ async function collectFacts(
   ]);
   const target = await factsOf(client, io, orSkipped);
   const alive = (pool ?? []).filter(({ status }) => status === 'alive');
-  const versions = alive.map(({ version = '' }) => version);
+  const versions = alive.map(({ node, version = '' }) => ({ node, version }));
   const others = alive.filter(({ id, role }) => role === 'server' && id !== target.self.Config.NodeID);
   const clientAt = serverClients(client, target);
+  const urls = clientUrls(alive, members ?? []);
+  const clients = openClients(client, urls, target, io);
   const servers = await Promise.all(
     others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io, orSkipped))),
   );
@@ -254,9 +259,7 @@ async function collectFacts(
             : undefined,
         ]);
   const readings =
-    leader === ''
-      ? undefined
-      : await orSkipped('the clocks', readClocks(client, clientUrls(alive, members ?? []), io.clock));
+    leader === '' ? undefined : await orSkipped('the clocks', readClocks(client, urls, io.clock));
   if (readings?.absence !== undefined) skip('the clocks of gateways and remote agents', readings);
   const unknownHealth =
     leader === ''
@@ -264,7 +267,8 @@ async function collectFacts(
       : await orSkipped('heartbeats and syncers', readUnknownHealth(client, io.clock.nowMs()));
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const timed = new Set(readings?.clocks.map(({ name }) => name)).add(target.self.Config.NodeName);
-  const agents = [target, ...servers.filter((server) => server !== undefined)];
+  const agents = [target, ...servers.filter((server) => server !== undefined), ...(await clients)];
+  const examined = new Set(agents.map(({ self }) => self.Config.NodeName));
   return {
     facts: {
       agents,
@@ -278,6 +282,9 @@ async function collectFacts(
       unreachedServers: others.flatMap(({ node }, i) => (servers[i] === undefined ? node : [])),
       unreachedClients: alive.flatMap(({ node, role }) =>
         readings && readings.absence === undefined && role !== 'server' && !timed.has(node) ? node : [],
+      ),
+      unexaminedClients: alive.flatMap(({ node, role }) =>
+        role === 'server' || examined.has(node) ? [] : node,
       ),
       losingLogLines: alive.filter(({ hasLostLogLines }) => hasLostLogLines).map(({ node }) => node),
       gatewayConditions,
@@ -321,6 +328,22 @@ function clientUrls(agents: readonly PoolAgent[], members: readonly Member[]): M
       return role === 'server' || url === undefined ? [] : [[node, url]];
     }),
   );
+}
+
+/** Sends no token, because any member can be a client agent. Those that are open to everybody need none. */
+async function openClients(
+  client: ApiClient,
+  urls: ReadonlyMap<string, string>,
+  target: AgentFacts,
+  io: CliIo,
+): Promise<AgentFacts[]> {
+  const others = [...urls].filter(([name]) => name !== target.self.Config.NodeName).slice(0, MAX_CLIENTS);
+  const examine = async (name: string, url: string): Promise<AgentFacts[]> => {
+    const agent = await client.with({ 'http-addr': url, token: '', 'token-file': '' });
+    const facts = await factsOf(agent, io, (_, work) => work);
+    return facts.self.Config.NodeName === name ? [facts] : [];
+  };
+  return (await Promise.all(others.map(([name, url]) => examine(name, url).catch(() => [])))).flat();
 }
 
 async function quorumFacts(

@@ -81,7 +81,7 @@ interface Settings extends DnsDebugConfig {
 }
 
 export interface ClusterFacts {
-  /** The queried agent and all reachable servers. */
+  /** The queried agent, all reachable servers, and the client agents that respond without a token. */
   readonly agents: readonly AgentFacts[];
   /** Empty if there is no leader. */
   readonly leader: string;
@@ -95,7 +95,7 @@ export interface ClusterFacts {
   readonly expiryErrors?: readonly string[] | undefined;
   readonly members: readonly Member[];
   /** Versions of the alive agents; '' for an agent that reports none. */
-  readonly versions: readonly string[];
+  readonly versions: readonly { readonly node: string; readonly version: string }[];
   /** Disagreements between the catalog and gossip. */
   readonly catalogDrift?: readonly string[] | undefined;
   /** Names of the agents whose catalog updates are refused. */
@@ -120,6 +120,8 @@ export interface ClusterFacts {
   readonly unreachedServers?: readonly string[] | undefined;
   /** Names of the live client agents that have neither reported their clocks nor responded. */
   readonly unreachedClients?: readonly string[] | undefined;
+  /** Names of the live client agents that are not among `agents`. */
+  readonly unexaminedClients?: readonly string[] | undefined;
   /** Names of the agents that have recently lost log lines. */
   readonly losingLogLines?: readonly string[] | undefined;
   readonly load?: ClusterLoad | undefined;

@@ -41,6 +41,7 @@ import {
   SCRIPTS_FOR_EVERYBODY,
 } from './security.ts';
 import {
+  CUT_OFF,
   EVEN_SERVERS,
   MIN_QUORUM_TOO_HIGH,
   NO_LEADER,
@@ -55,6 +56,7 @@ import { DISK_FILLING, DISK_FULL, DISK_STALLED, SLOW_DISK, STORAGE_QUOTA } from 
 const ALL: readonly FindingKind[] = [
   NO_SERVERS,
   NO_LEADER,
+  CUT_OFF,
   REPLICAS_DIFFER,
   REPLICA_DIVERGED,
   DISK_FULL,
@@ -121,3 +123,13 @@ const ALL: readonly FindingKind[] = [
 
 export const FINDINGS = ALL.filter(({ severity }) => severity === 'problem');
 export const WARNINGS = ALL.filter(({ severity }) => severity === 'warning');
+
+/** Names that `-accept` ignores. */
+export const REMOVED_FINDINGS = [
+  'ambiguous-writes',
+  'incompatible-release',
+  'min-quorum',
+  'no-outage-discovery',
+  'no-ttl-resumption',
+  'no-undo',
+];

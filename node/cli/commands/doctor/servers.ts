@@ -1,7 +1,7 @@
 /** The findings about the quorum and the replicas. */
 
 import { isExpiryError } from './certificates.ts';
-import { ALIVE, FAILED, gauge } from './facts.ts';
+import { type AgentFacts, ALIVE, FAILED, gauge } from './facts.ts';
 import { type FindingKind, perAgent } from './finding.ts';
 import { describeMissingVoters } from './voters.ts';
 
@@ -29,12 +29,32 @@ export const NO_LEADER: FindingKind = {
   when: 'The cluster has no leader and cannot accept writes.',
   remedy:
     'Start the voters that are down. If a majority is running, fix any disk or certificate finding, and check the routes between their RPC ports, 8300 by default. If a majority is lost for good, see `operator raft recover` in docs/operate/recovery.md.',
-  find({ leader, members, raftServers = [], serverError }) {
-    if (leader !== '' || serverError !== undefined) return [];
+  find({ agents, leader, members, raftServers = [], serverError }) {
+    if (leader !== '' || serverError !== undefined || agents.some(isLeader)) return [];
     const voters = describeMissingVoters(raftServers, members);
     return [`the cluster has no leader and cannot accept writes${voters ? `; ${voters}` : ''}`];
   },
 };
+
+export const CUT_OFF: FindingKind = {
+  name: 'cut-off',
+  severity: 'problem',
+  when: 'The queried agent knows no leader, although another server leads.',
+  remedy:
+    'If an election has just ended, try again. Otherwise check that `advertise_addr` of this agent, or of the server that it asks, is an address of that host, and that the leader can reach it at the RPC port, 8300 by default.',
+  find({ agents, leader, members }) {
+    const [name, leading] = [agents[0], agents.find(isLeader)].map((agent) => agent?.self.Config.NodeName);
+    if (leader !== '' || leading === undefined) return [];
+    const address = members.find(({ Name }) => Name === name)?.Addr;
+    return [
+      `${name}${address ? `, which advertises ${address},` : ''} knows no leader, but ${leading} leads`,
+    ];
+  },
+};
+
+function isLeader({ self }: AgentFacts): boolean {
+  return self.Stats.consul?.leader === 'true';
+}
 
 export const REPLICAS_DIFFER: FindingKind = {
   name: 'replicas-differ',

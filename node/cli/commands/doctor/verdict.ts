@@ -1,4 +1,4 @@
-/** Says that all is well only if every agent and gateway is accounted for. */
+/** Says that all is well only of the agents that were examined, and only if the others are accounted for. */
 
 import { someOf } from '../../../../shared/consumers/describe.ts';
 import { printable } from '../../../cli-runtime/table.ts';
@@ -8,7 +8,7 @@ import { AGENT_NEVER_REACHED, unexaminedGateways } from './gateways.ts';
 /** The first line of a report without findings. */
 export function verdictOf(facts: ClusterFacts): string {
   const { agents, autopilot, unreachedServers = [] } = facts;
-  const names = agents.map(({ self }) => self.Config.NodeName).join(', ');
+  const names = printable(agents.map(({ self }) => self.Config.NodeName).join(', '));
   if (autopilot === undefined) return `No findings for ${names}, but the health of the servers is unknown.`;
   if (AGENT_NEVER_REACHED.find(facts).length > 0)
     return `No findings for ${names}, but a gateway does not reach every agent.`;
@@ -27,4 +27,12 @@ export function unexamined(facts: ClusterFacts): string[] {
     ...(clients === '' ? [] : [printable(`the clock of ${clients} (${reason})`)]),
     ...unexaminedGateways(facts),
   ];
+}
+
+/** Most client agents are closed to other hosts, so this does not change the verdict on the others. */
+export function unexaminedSettings({ unexaminedClients = [] }: ClusterFacts): string[] {
+  const names = someOf(unexaminedClients.toSorted());
+  return names === ''
+    ? []
+    : [printable(`the settings and disks of ${names} (run \`proconsul doctor\` there)`)];
 }
