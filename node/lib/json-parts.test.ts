@@ -54,7 +54,7 @@ describe.each([false, true])('chunked rendering, pretty: %s', (pretty) => {
       expect(parts.map(({ lengthLeft }) => lengthLeft === 0).indexOf(true)).toBe(parts.length - 1);
       expect(Math.max(...parts.map((part) => part.text.length))).toBeLessThan(200_000);
     };
-    fc.assert(fc.property(node, holds), { seed: 1, numRuns: 60 });
+    for (const value of fc.sample(node, { seed: 1, numRuns: 60 })) holds(value);
   });
 
   test.each([null, undefined, 'x', 5, [undefined, null], new Date(0)])(

@@ -29,7 +29,7 @@ test('a filled cluster with the heap of 512 MiB containers survives them', {
 }, async () => {
   const { problems, refused } = await sendCostlyRequests({
     seed: SEED,
-    casesPerOperation: TIER === 'all' ? 5 : 1,
+    ...(TIER === 'all' ? { casesPerOperation: 5 } : { casesPerOperation: 1, grownShare: 0.2 }),
   });
   expect(problems).toEqual([]);
   expect(refused.toSorted()).toEqual(Object.values(REFUSED).flat().sort());

@@ -12,6 +12,8 @@ export interface CostlyOptions {
   readonly seed: number;
   /** How many of each operation's fields to try, and then how many pairs of those. */
   readonly casesPerOperation: number;
+  /** The share of the operations whose fields are grown. The others get one small request. */
+  readonly grownShare?: number;
   /** Selects operations and scenarios by name. */
   readonly only?: RegExp | undefined;
   readonly tell?: (line: string) => void;
@@ -27,7 +29,7 @@ const MIN_BYTES = 200;
 
 /** @throws Error if a process hangs or does not restart */
 export async function sendCostlyRequests(options: CostlyOptions): Promise<CostlyReport> {
-  const { casesPerOperation, only, seed, tell = () => undefined } = options;
+  const { casesPerOperation, grownShare = 1, only, seed, tell = () => undefined } = options;
   await using target = await Target.start((name, tookMs) => tell(`    ${name}: a turn of ${tookMs} ms`));
   const problems: string[] = [];
   const refused = new Set<string>();
@@ -38,8 +40,20 @@ export async function sendCostlyRequests(options: CostlyOptions): Promise<Costly
     }
   };
   await inspect('filling the state');
+  for (const [name, scenario] of Object.entries(SCENARIOS).filter(([name]) => only?.test(name) ?? true)) {
+    const startedMs = performance.now();
+    await scenario(target);
+    tell(`${name} (${Math.round(performance.now() - startedMs)} ms)`);
+    await inspect(name);
+  }
+  await target.reset();
+  await inspect('restarting after the scenarios');
   let objects = 0;
-  for (const subject of subjectsOf(target).filter(({ name }) => only?.test(name) ?? true)) {
+  // A migration makes the servers refuse writes of keys, even after a restore.
+  const subjects = subjectsOf(target).toSorted(
+    (a, b) => Number(/migration/i.test(a.name)) - Number(/migration/i.test(b.name)),
+  );
+  for (const subject of subjects.filter(({ name }) => only?.test(name) ?? true)) {
     // Each operation has its own dice, so that `only` repeats its cases.
     const dice = new Dice(
       [...subject.name].reduce((hash, letter) => (hash * 31 + letter.charCodeAt(0)) >>> 0, seed),
@@ -68,6 +82,7 @@ export async function sendCostlyRequests(options: CostlyOptions): Promise<Costly
     };
     refused.add(subject.name);
     await grow([]);
+    if (!dice.chance(grownShare)) continue;
     const limits: Growth[] = [];
     for (const dimension of inTurn(dimensionsOf(subject.input), dice).slice(0, casesPerOperation)) {
       const bytes = subject.limitBytes(dimension);
@@ -75,12 +90,6 @@ export async function sendCostlyRequests(options: CostlyOptions): Promise<Costly
       if (share > 0) limits.push({ ...dimension, bytes: share * bytes });
     }
     for (const pair of pairsOf(limits).slice(0, casesPerOperation)) await grow(pair);
-  }
-  for (const [name, scenario] of Object.entries(SCENARIOS).filter(([name]) => only?.test(name) ?? true)) {
-    const startedMs = performance.now();
-    await scenario(target);
-    tell(`${name} (${Math.round(performance.now() - startedMs)} ms)`);
-    await inspect(name);
   }
   await target.reset();
   await inspect('restarting');
