@@ -150,7 +150,10 @@ export function requestsAbout(name: string, id: string): { reads: Request[]; rem
         parameter === 'kind' ? 'service-defaults' : (values[parameter] ?? name),
       ),
     }));
-  const named = Object.values(DESCRIBED).filter(({ path }) => /\{(?!state|kind\}$|address)/.test(path));
+  // A discovery chain is always refused.
+  const named = Object.values(DESCRIBED).filter(
+    ({ path }) => /\{(?!state|kind\}$|address)/.test(path) && !path.includes('discovery-chain'),
+  );
   const isRemoval = ({ method, path }: Operation) => method === 'DELETE' || /deregister|destroy/.test(path);
   return {
     reads: [
