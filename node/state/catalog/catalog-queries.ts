@@ -220,8 +220,8 @@ export function hasMeta(node: Pick<Node, 'Meta'>, wanted: NodeMeta): boolean {
 }
 
 function hasTags(service: Service, wantedLowerCase: readonly string[]): boolean {
-  const tags = (service.Tags ?? []).map((tag) => tag.toLowerCase());
-  return wantedLowerCase.every((tag) => tags.includes(tag));
+  const tags = new Set(service.Tags?.map((tag) => tag.toLowerCase()));
+  return wantedLowerCase.every((tag) => tags.has(tag));
 }
 
 function flatService(node: Node, service: Service): ServiceNode {

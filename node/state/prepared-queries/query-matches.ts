@@ -2,7 +2,7 @@
 
 import type { HealthEntry, Service } from '../../../shared/model/catalog.ts';
 import type { PreparedQuery, QueryMatches, QueryService } from '../../../shared/model/prepared-query.ts';
-import type { Steps } from '../../lib/steps.ts';
+import { mapInChunks, type Steps } from '../../lib/steps.ts';
 import { hasMeta } from '../catalog/catalog-queries.ts';
 import { distancesFrom } from '../catalog/coordinates.ts';
 import { serviceHealth } from '../catalog/health-queries.ts';
@@ -32,13 +32,13 @@ export function* queryMatches(
 ): Steps<QueryResult<QueryMatches>> {
   const kind = service.Connect || isConnect ? 'connect' : 'service';
   const health = yield* serviceHealth(tables, service.Service, kind, [], service.NodeMeta ?? {});
-  const nodes = health.value.filter(
-    (entry) =>
-      !service.Peer &&
-      isHealthyEnough(entry, service) &&
-      hasServiceMeta(entry.Service, service) &&
-      matchesTags(entry.Service, service),
-  );
+  const ignoredChecks = new Set(service.IgnoreCheckIDs);
+  const isMatch = (entry: HealthEntry) =>
+    !service.Peer &&
+    isHealthyEnough(entry, service, ignoredChecks) &&
+    hasServiceMeta(entry.Service, service) &&
+    matchesTags(entry.Service, service);
+  const nodes = yield* mapInChunks(health.value, (entries) => entries.filter(isMatch));
   const wanted = nearTo.near === '' ? service.Near : nearTo.near;
   const near = nearNode(tables, wanted, nearTo);
   const distances =
@@ -61,12 +61,14 @@ export function* queryMatches(
   };
 }
 
-function isHealthyEnough({ Checks: checks }: HealthEntry, service: QueryService): boolean {
+function isHealthyEnough(
+  { Checks: checks }: HealthEntry,
+  service: QueryService,
+  ignoredChecks: ReadonlySet<string>,
+): boolean {
   return checks.every(
     ({ CheckID: id, Status: status }) =>
-      service.IgnoreCheckIDs?.includes(id) === true ||
-      status === 'passing' ||
-      (status !== 'critical' && !service.OnlyPassing),
+      ignoredChecks.has(id) || status === 'passing' || (status !== 'critical' && !service.OnlyPassing),
   );
 }
 
