@@ -163,8 +163,10 @@ async function selectedServices(
   if (!isRecord(parsed))
     throw new UnexpectedResponse(textResponse(502, "The agent's service list is not valid JSON."));
   const names = Object.keys(parsed).filter((name) => {
-    const own = parsed[name];
-    return tags.every((tag) => Array.isArray(own) && own.includes(tag));
+    if (tags.length === 0) return true;
+    const listed = parsed[name];
+    const own = new Set(Array.isArray(listed) ? listed : []);
+    return tags.every((tag) => own.has(tag));
   });
   if (names.length > MAX_SERVICES)
     throw new ConsulError(

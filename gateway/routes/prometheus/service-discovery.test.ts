@@ -148,6 +148,20 @@ describe('service selection', () => {
     ]);
   });
 
+  test('does not compare each selected tag with each tag of a service', async () => {
+    const tags = Array.from({ length: 9000 }, (_, i) => `t${10_000 + i}`);
+    const { get } = setUp(Object.fromEntries(Array.from({ length: 20 }, (_, i) => [`s${i}`, tags])));
+    const cpuTimeOf = async (selected: string[]) => {
+      const before = process.threadCpuUsage();
+      const { groups } = await get([...selected, 'none'].map((tag) => `tag=${tag}`).join('&'));
+      const { user, system } = process.threadCpuUsage(before);
+      expect(groups).toEqual([]);
+      return user + system;
+    };
+    const ofOneTag = await cpuTimeOf(tags.slice(-1));
+    expect(await cpuTimeOf(tags.slice(-5000))).toBeLessThan(20 * ofOneTag);
+  });
+
   test('forwards error responses so that Prometheus keeps its targets', async () => {
     const { get, refuse } = setUp(services);
     refuse(textResponse(403, 'Permission denied'));
