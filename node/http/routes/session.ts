@@ -1,7 +1,7 @@
 /** `/v1/session/*`. */
 
 import { badRequest, notFound } from '../../../shared/errors.ts';
-import { parseDurationNs } from '../../../shared/formats/durations.ts';
+import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Static } from '../../../shared/model/schema.ts';
 import { SessionRequest } from '../../../shared/model/session.ts';
@@ -48,7 +48,7 @@ async function create(request: HttpRequest): Promise<Reply> {
   const { NodeChecks, Checks, ...rest } = given;
   const { Node } = given;
   const isFloating = (Node === undefined || Node === null) && isFloatingRequest(request);
-  const hasOwnEnd = (given.ServiceChecks ?? []).length > 0 || parseDurationNs(given.TTL || '0') !== 0;
+  const hasOwnEnd = (given.ServiceChecks ?? []).length > 0 || hasTtl(given.TTL);
   if (isFloating && !hasOwnEnd && namesOnlyLiveness(given)) throw badRequest(NO_NODE_TO_WATCH);
   const args = {
     ...rest,
@@ -69,6 +69,16 @@ const NO_NODE_TO_WATCH =
   'A session that is created through a gateway has no node, so serfHealth would never end it. Set "Node" to the node whose failure should end it, or set a "TTL" and renew the session.';
 
 const DEFAULT_CHECKS = ['serfHealth'];
+
+/** A malformed one counts, so that the servers refuse it with Consul's text. */
+function hasTtl(text: string): boolean {
+  try {
+    return parseDurationNs(text || '0') !== 0;
+  } catch (thrown) {
+    if (thrown instanceof DurationSyntaxError) return true;
+    throw thrown;
+  }
+}
 
 /** An empty `Checks` overrides `NodeChecks`. */
 function namesOnlyLiveness({ Checks, NodeChecks }: Static<typeof SessionRequest>): boolean {

@@ -144,6 +144,8 @@ describe('session', () => {
     // An empty node name is forwarded for the servers to reject.
     ['{"Node":""}', { Node: '' }],
     ['{"Node":null}', {}],
+    // So is a malformed TTL.
+    ['{"TTL":"abc"}', { TTL: 'abc' }],
     [
       '{"ServiceChecks":[{"ID":"a","More":1}],"Node":"x","Behavior":"delete"}',
       { ServiceChecks: [{ ID: 'a', Namespace: '' }], Node: 'x', Behavior: 'delete' },
