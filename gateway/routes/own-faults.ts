@@ -20,6 +20,7 @@ import { type Dispatch, internalRead } from '../upstream/request.ts';
 const INTERVAL_MS = 10_000;
 /** Outlasts the restart of an agent, and the creation of a new cluster's tokens. */
 const MIN_FAILURES = 3;
+const PROBE_LIMITS = { retryForMs: 1000, limitMs: 3000 };
 
 export interface OwnFaults extends Timer {
   readonly current: () => ReportedCondition[];
@@ -68,7 +69,9 @@ export function withOwnTokenWarning(
 ): Route {
   return async (c) => {
     // An empty report changes nothing. `doctor` reports unreachable servers by itself.
-    const probe = await live(reportRequest({ name }, settings.token)).catch(() => undefined);
+    const probe = await live({ ...reportRequest({ name }, settings.token), ...PROBE_LIMITS }).catch(
+      () => undefined,
+    );
     if (probe?.status !== 403) return proxy(c);
     const exchange = exchangeOf(c);
     const { headers, target } = exchange;
