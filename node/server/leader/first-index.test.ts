@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { Store } from '../../state/store.ts';
 import { indexesRaised, offsetAt } from './first-index.ts';
 
-test('the offset rises for years, and leaves 2^30 writes below 2^31 with any clock', () => {
-  const offsets = [2027, 2028, 2031, 2035].map((year) => offsetAt(Date.UTC(year, 1)));
+test('the offset rises for months, and stays below 99999999 with any clock', () => {
+  const offsets = [0, 1, 3, 6].map((month) => offsetAt(Date.UTC(2027, month, 2)));
   expect(offsets).toEqual([...new Set(offsets)].toSorted((a, b) => a - b));
-  for (const year of [1970, 2026, 2035, 2036, 2100]) {
+  for (const year of [1970, 2026, 2028, 2035, 2100]) {
     expect(offsetAt(Date.UTC(year, 5))).toBeGreaterThanOrEqual(0);
-    expect(offsetAt(Date.UTC(year, 5))).toBeLessThan(2 ** 30);
+    expect(offsetAt(Date.UTC(year, 5))).toBeLessThan(99_999_999);
   }
 });
 

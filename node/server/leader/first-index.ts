@@ -1,4 +1,4 @@
-/** Starts a new cluster's indexes above those of a lost predecessor, so that no watcher takes a new result for one that it has. */
+/** Starts a new cluster's indexes apart from those of a lost predecessor, so that no watcher takes a new result for one that it has. */
 
 import { logRetried } from '../../../shared/failure-log.ts';
 import { clusterIdentity } from '../../state/cluster/cluster-identity.ts';
@@ -9,8 +9,8 @@ import type { LeaderContext } from './leader-context.ts';
 
 const EPOCH_MS = Date.UTC(2027, 0, 1);
 const MS_PER_INDEX = 250;
-/** Some clients keep an index in a signed 32-bit integer. This leaves half of that range to writes. */
-const OFFSETS = 2 ** 30;
+/** Leaves most of a signed 32-bit integer to writes, and stays below 99999999, which scripts use as an index of the future. */
+const OFFSETS = 2 ** 26;
 
 export const indexesRaised = storeCommand(
   ['index-offset', 10],
@@ -21,7 +21,7 @@ export const indexesRaised = storeCommand(
 );
 
 /**
- * Rises for 8.5 years, and then starts over. A predecessor can therefore be ahead, as it is after more than four writes a
+ * Rises for 194 days, and then starts over. A predecessor can therefore be ahead, as it is after more than four writes a
  * second. `boundedWaitMs` covers its watchers.
  */
 export function offsetAt(nowMs: number): number {
