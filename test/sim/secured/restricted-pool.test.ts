@@ -43,7 +43,9 @@ async function hostsOf(cluster: SecuredCluster): Promise<string[]> {
 test('an application host gets no request and no floating service, also when the chosen agent fails', () =>
   restricted(async (cluster) => {
     const doctor = await cluster.runDoctor('gateway');
-    expect(doctor).not.toContain(APPLICATION_HOST);
+    expect(doctor.split('\n').filter((line) => line.includes(APPLICATION_HOST))).toEqual([
+      expect.stringMatching(/^Not checked: the settings and disks of /),
+    ]);
     expect(doctor).not.toContain('itself');
     const ready = await cluster.access('gateway').call({ method: 'GET', target: '/ready', headers: [] });
     expect(String(ready.headers)).toContain('x-proconsul-discovery,false');
