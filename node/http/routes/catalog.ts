@@ -1,6 +1,5 @@
 /** `/v1/catalog/*`. */
 
-import { isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import { CatalogDeregistration, CatalogRegistration } from '../../../shared/model/catalog.ts';
 import { FINAL_HEADER } from '../../../shared/model/final-removals.ts';
 import { isUpgradeRequired } from '../../rpc/call-level.ts';
@@ -35,8 +34,8 @@ import { serveInstances } from './instance-changes.ts';
 import {
   callOptions,
   decodeCatalogBody,
-  invalidPort,
   requiredPathParameter,
+  requireValidPort,
   withoutNamespaces,
 } from './parts.ts';
 
@@ -98,15 +97,8 @@ function nodeArgs(request: HttpRequest) {
 async function register(request: HttpRequest): Promise<Reply> {
   const { Token, ...registration } = await decodeCatalogBody(request, CatalogRegistration);
   const { Datacenter: datacenter, Node: node, Service } = registration;
-  if (Service && !isPortInRange(Service.Port)) {
-    const { value } = await request.context.dependencies.backend.read(
-      catalogNodeServices,
-      { node, filter: '' },
-      { datacenter, token: request.token() || Token, consistency: 'default' },
-    );
-    if (value?.Services[Service.ID || Service.Service]?.Port !== Service.Port)
-      throw invalidPort(Service.Port);
-  }
+  if (Service)
+    await requireValidPort(request, node, Service, { datacenter, token: request.token() || Token });
   return write(request, catalogRegister, registration, Token).catch(explainKeyRefusal);
 }
 

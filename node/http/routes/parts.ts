@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net';
 import { unescape as unescapeQuery } from 'node:querystring';
-import { MAX_PORT } from '../../../shared/catalog/service-ports.ts';
+import { isPortInRange, MAX_PORT } from '../../../shared/catalog/service-ports.ts';
 import { badRequest, ConsulError, INDEX_IS_STALE, messageOf, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/formats/ip.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
@@ -15,6 +15,7 @@ import { NEEDS_ENABLE, parseMaintenanceMs, TEMPORARILY } from '../../../shared/m
 import { asUint64, GoJsonError } from '../../lib/go-json.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
+import { catalogNodeServices } from '../../rpc/endpoints.ts';
 import { type GatewayReport, MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
 import type { AgentApi } from '../agent-api.ts';
 import { readJsonBody } from '../json-body.ts';
@@ -67,6 +68,22 @@ export function callOptions(request: HttpRequest): CallOptions {
 
 export function invalidPort(port: number | undefined): Error {
   return badRequest(`Invalid Port: ${port} is not a port from 1 to ${MAX_PORT}. Put other numbers into Meta`);
+}
+
+/** @throws ConsulError 400 for a port that is out of range, unless the catalog's instance has it already */
+export async function requireValidPort(
+  request: HttpRequest,
+  node: string,
+  { ID, Port, Service }: { readonly ID: string; readonly Port?: number; readonly Service: string },
+  { datacenter, token }: CallOptions,
+): Promise<void> {
+  if (isPortInRange(Port)) return;
+  const { value } = await request.context.dependencies.backend.read(
+    catalogNodeServices,
+    { node, filter: '' },
+    { datacenter, token, consistency: 'default' },
+  );
+  if (value?.Services[ID || Service]?.Port !== Port) throw invalidPort(Port);
 }
 
 export function agentOf(request: HttpRequest): AgentApi {

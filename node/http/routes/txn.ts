@@ -9,7 +9,7 @@ import { metaKeyHint } from '../meta-key-hint.ts';
 import { readOptions } from '../read-options.ts';
 import { embeddedMeta, jsonReply, metaHeaders, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { decodeBytes, write } from './parts.ts';
+import { callOptions, decodeBytes, requireValidPort, write } from './parts.ts';
 
 const MAX_OPERATIONS = 128;
 const Transaction = listOf(TxnOperation);
@@ -17,6 +17,9 @@ const Transaction = listOf(TxnOperation);
 export async function transact(request: HttpRequest): Promise<Reply> {
   const ops = await operations(request);
   if (ops.some(isTxnWrite)) {
+    for (const op of ops)
+      if (op.kind === 'service' && (op.verb === 'set' || op.verb === 'cas'))
+        await requireValidPort(request, op.node, op.service, callOptions(request));
     const outcome = await write(request, txnApply, { ops });
     return outcomeReply(
       outcome,

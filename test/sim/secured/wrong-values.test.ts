@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
+import { decodeBytes } from '../../../node/http/routes/parts.ts';
+import { catalogRegister } from '../../../node/rpc/endpoints.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
-import { SecuredCluster } from './cluster.ts';
+import { CatalogRegistration } from '../../../shared/model/catalog.ts';
+import { MANAGEMENT, SecuredCluster } from './cluster.ts';
 
 test('a port above 65535 is refused, and a stored one can be edited but gets no SRV record', () =>
   SecuredCluster.run(async (cluster) => {
@@ -12,16 +15,24 @@ test('a port above 65535 is refused, and a stored one can be edited but gets no 
     const Service = { ID: 'web', Service: 'web', Port: 91_000 };
     const register = () => cluster.call('PUT', 'catalog/register', { body: { ...node, Service } });
     expect(await register()).toMatchObject(refusal);
+    const transact = (Verb) =>
+      cluster.call('PUT', 'txn', {
+        body: [{ Node: { Verb: 'set', Node: node } }, { Service: { Verb, Node: node.Node, Service } }],
+      });
+    for (const verb of ['set', 'cas']) expect(await transact(verb)).toMatchObject(refusal);
 
-    // A transaction stands in for an earlier release.
-    const ops = [
-      { Node: { Verb: 'set', Node: node } },
-      { Service: { Verb: 'set', Node: node.Node, Service } },
-    ];
-    await cluster.ok('PUT', 'txn', { body: ops });
-    expect(await register()).toMatchObject({ status: 200 });
+    // An agent of an earlier release passes the port on to the servers.
+    const { Token: _, ...stored } = decodeBytes(
+      Buffer.from(JSON.stringify({ ...node, Service })),
+      CatalogRegistration,
+    );
+    await cluster
+      .agent('server1')
+      .server.write(catalogRegister, stored, { datacenter: '', token: MANAGEMENT });
+    expect([(await register()).status, (await transact('set')).status]).toEqual([200, 200]);
     await cluster.eventually(async () => expect(await cluster.resolve('web')).toEqual(['192.0.2.1']));
     expect((await sendQuery(cluster.agent('server1').dns, 'web.service.consul.', 'SRV')).answers).toEqual([]);
+    expect(await transact('delete')).toMatchObject({ status: 200 });
   }));
 
 test.each([
