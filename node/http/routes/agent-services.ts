@@ -9,7 +9,7 @@ import { renderJson } from '../../../shared/formats/json.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
-import { floatingRefusal, mistakesOf } from '../../../shared/instances/mistakes.ts';
+import { mistakesOf } from '../../../shared/instances/mistakes.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
@@ -39,7 +39,7 @@ import {
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
-import { newMistakes, requireChecksToFollow, withBoundChecks } from './right-machine.ts';
+import { newMistakes, registrationRefusal, requireChecksToFollow, withBoundChecks } from './right-machine.ts';
 
 export const agentServiceHandlers = withoutNamespaces({
   agentServices: mergeable(list),
@@ -152,7 +152,7 @@ async function register(request: HttpRequest): Promise<Reply> {
     return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
   // Undo restores a service as it was, with `cas`.
   if (mistakes.length > 0 && (cas === undefined || request.query.get('strict') !== undefined))
-    throw badRequest(floatingRefusal(mistakes));
+    throw await registrationRefusal(request, definition, mistakes);
   return done(
     agent.registerService(
       caller,

@@ -2,6 +2,7 @@
 
 import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
+import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { identifiedChecks, idOf } from '../../../shared/instances/canonical-definition.ts';
 import { type Endpoint, movedCheck, portOf, targetOf } from '../../../shared/instances/check-targets.ts';
 import { isLocalAddress, probesLocalhost } from '../../../shared/instances/local-checks.ts';
@@ -15,9 +16,11 @@ import {
 import { floatingMistakes, floatingRefusal } from '../../../shared/instances/mistakes.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { type HistoryQuery, MAX_HISTORY_SCAN } from '../../../shared/model/history.ts';
 import type { Mistake } from '../../../shared/model/instance-definition.ts';
 import type { ServicePatch } from '../../../shared/model/service-patch.ts';
-import { catalogDefinitions } from '../../rpc/endpoints.ts';
+import type { ReadOptions } from '../../rpc/backend.ts';
+import { catalogDefinitions, historyList } from '../../rpc/endpoints.ts';
 import { isServerMember, memberLevel, SCRIPTS_TAG } from '../../rpc/server-members.ts';
 import type { HttpRequest } from '../request.ts';
 import { agentOf } from './parts.ts';
@@ -31,6 +34,18 @@ export async function newMistakes(request: HttpRequest, definition: ServiceDefin
   const mistakes = floatingMistakes(definition, machines);
   if (mistakes.length === 0) return [];
   return without(mistakes, await storedFloating(request, idOf(definition)), machines);
+}
+
+/** 400, or 503 if the registration may be an update of a restarting agent's own service, which is valid once that agent is back. */
+export async function registrationRefusal(
+  request: HttpRequest,
+  definition: ServiceDefinition,
+  mistakes: readonly Mistake[],
+): Promise<ConsulError> {
+  const refusal = floatingRefusal(mistakes);
+  if (!(await mayHaveLeftWithAgent(request, definition))) return badRequest(refusal);
+  const text = `An agent that has left may have this ID. If so, retry when it is back. ${NOTHING_CHANGED} Otherwise, correct the registration. ${refusal}`;
+  return new ConsulError('refused', 503, text, { applied: 'no' });
 }
 
 /** Ties the checks of a floating service's own machine to the agent there, if there is one. */
@@ -114,9 +129,34 @@ function machinesOf(request: HttpRequest): Machine[] {
     .map(({ address, tags }) => ({ address, runsScripts: SCRIPTS_TAG in tags }));
 }
 
+/** The catalog drops the services of an agent that leaves, so only the history tells which they were. */
+async function mayHaveLeftWithAgent(request: HttpRequest, definition: ServiceDefinition): Promise<boolean> {
+  const members = agentOf(request).lanMembers();
+  const { meta, value } = await history(request, { service: definition.Name, kinds: ['service'] });
+  const last = value.find(({ ServiceID }) => ServiceID === idOf(definition));
+  // The token may not see the agent.
+  if (last === undefined) return meta.isFiltered === true && members.some(({ status }) => status === 'left');
+  const agent = members.find(({ name }) => name === last.Node);
+  if (last.Action !== 'deleted' || agent === undefined) return false;
+  const ofNode = await history(request, { node: agent.name, kinds: ['node'] });
+  return ofNode.value.some(({ Action, Index }) => Action === 'deleted' && Index === last.Index);
+}
+
+function history(request: HttpRequest, selection: Pick<HistoryQuery, 'kinds'> & Partial<HistoryQuery>) {
+  const all = { service: '', node: '', key: '', sinceMs: 0, untilMs: 0, limit: MAX_HISTORY_SCAN };
+  return request.context.dependencies.backend.read(
+    historyList,
+    { ...all, ...selection },
+    leaderRead(request),
+  );
+}
+
 async function storedFloating(request: HttpRequest, id: string): Promise<ServiceDefinition | undefined> {
-  const { config, dependencies } = request.context;
-  const options = { datacenter: config.datacenter, token: request.token(), consistency: 'default' } as const;
-  const { value } = await dependencies.backend.read(catalogDefinitions, { id, name: '' }, options);
+  const { backend } = request.context.dependencies;
+  const { value } = await backend.read(catalogDefinitions, { id, name: '' }, leaderRead(request));
   return value.find(({ Source }) => Source === 'floating')?.Definition;
+}
+
+function leaderRead(request: HttpRequest): ReadOptions {
+  return { datacenter: request.context.config.datacenter, token: request.token(), consistency: 'default' };
 }

@@ -6,7 +6,7 @@
 
 import { expect, test } from 'vitest';
 import { passing } from '../../../node/agent/checks/types.ts';
-import { NODES, SecuredCluster } from './cluster.ts';
+import { MANAGEMENT, NODES, SecuredCluster } from './cluster.ts';
 import { createTeams } from './teams.ts';
 
 const REGISTER = 'agent/service/register';
@@ -35,7 +35,10 @@ function run(scenario) {
 test('every way to describe the wrong machine is refused', () =>
   run(async ({ cluster, patch, put, register }) => {
     expect([await register({}), await register({ Address: ELSEWHERE, Check })]).toEqual([400, 400]);
-    expect(await register({}, '?cas=0&strict')).toBe(400);
+    expect([
+      await register({}, '?cas=0&strict'),
+      await register({ Name: undefined }, '', { token: MANAGEMENT }),
+    ]).toEqual([400, 400]);
     expect(await cluster.ok('GET', 'catalog/service/a-web')).toEqual([]);
     expect(await register({ Port: 0, Check: { TTL: '1h' } })).toBe(200);
     expect([await patch({ Port: 80 }), await patch({ Port: 80, Address: ELSEWHERE })]).toEqual([400, 200]);
@@ -49,6 +52,30 @@ test.each(NODES)("an agent's own service on %s is updated in place", (via) =>
     await reaches({ Output: via });
   }),
 );
+
+test("an agent's own service can be retried while that agent has left", () =>
+  run(async ({ cluster, reaches, register }) => {
+    expect(await register({ Check }, '', { via: 'client1' })).toBe(200);
+    await reaches({ Output: 'client1' });
+    await cluster.agent('client1').lan.leave();
+    cluster.kill('client1');
+    const instances = () => cluster.ok('GET', 'catalog/service/a-web');
+    await cluster.eventually(async () => expect(await instances()).toEqual([]));
+    await cluster.sleep(1000);
+    for (const call of [{}, { token: MANAGEMENT }]) expect(await register({ Check }, '', call)).toBe(503);
+    expect(await register({ ID: 'new' }, '', { token: MANAGEMENT })).toBe(400);
+    expect(await instances()).toEqual([]);
+
+    // A simulated agent persists nothing, like one that has not synchronized yet.
+    await cluster.restart('client1');
+    await cluster.sleep(5000);
+    expect(await register({ Check }, '', { token: MANAGEMENT })).toBe(503);
+    expect(await register({ Check }, '', { via: 'client1' })).toBe(200);
+    await cluster.eventually(async () => expect(await register({ Check, Tags: ['new'] })).toBe(200));
+    await cluster.eventually(async () =>
+      expect(await instances()).toMatchObject([{ Node: 'client1', ServiceTags: ['new'] }]),
+    );
+  }));
 
 test('a restored service keeps running, and can be registered again and edited, but gains no other mistake', () =>
   run(async ({ patch, reaches, register }) => {
