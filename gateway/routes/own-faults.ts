@@ -64,20 +64,24 @@ export function watchOwnFaults(
 
 /** A gateway whose token the leader refuses cannot report that, so it adds the fault to the leader's list itself. */
 export function withOwnTokenWarning(
-  { live, name, settings }: Upstream & { readonly live: Dispatch },
+  { live, name, poller, settings }: Upstream & { readonly live: Dispatch },
   proxy: Route,
 ): Route {
   return async (c) => {
+    if (poller.backend().kind === 'consul') return proxy(c);
+    const exchange = exchangeOf(c);
+    const { gone, headers, target } = exchange;
+    const response = await live({
+      ...internalRead(target, credentials(tokenOf(target, headers))),
+      cancel: gone,
+    });
+    const listed = response.status === 200 && jsonOf(response);
+    if (!Array.isArray(listed)) return respond(exchange, response);
     // An empty report changes nothing. `doctor` reports unreachable servers by itself.
     const probe = await live({ ...reportRequest({ name }, settings.token), ...PROBE_LIMITS }).catch(
       () => undefined,
     );
-    if (probe?.status !== 403) return proxy(c);
-    const exchange = exchangeOf(c);
-    const { headers, target } = exchange;
-    const response = await live(internalRead(target, credentials(tokenOf(target, headers))));
-    const listed = response.status === 200 && jsonOf(response);
-    if (!Array.isArray(listed)) return respond(exchange, response);
+    if (probe?.status !== 403) return respond(exchange, response);
     const own: GatewayCondition = {
       Kind: isUnknownToken(probe) ? 'token-rejected' : 'token-denied',
       Gateway: name,
