@@ -16,7 +16,10 @@ export function readTextFile(path: string): string {
 
 /** Like `readTextFile`, but allows any bytes around the ASCII blocks, where exporters write subject names. */
 export function readPemFile(path: string): string {
-  return decodeLoosely(readFileSync(path));
+  const bytes = readFileSync(path);
+  const text = decodeLoosely(bytes);
+  // The strict reader names the fault of UTF-16 without a BOM.
+  return text.includes('B\0E\0G\0I\0N') ? decodeText(bytes, path) : text;
 }
 
 /** Reads a file that a flag names. @throws Error `PREFIXopen x: no such file or directory` */
