@@ -35,7 +35,7 @@ describe.each([false, true])('chunked rendering, pretty: %s', (pretty) => {
     expect(text(value, pretty)).toBe(renderJson(value, pretty));
   });
 
-  test('matches renderJson for any nesting of large and small parts, and keeps chunks short', () => {
+  test('matches renderJson for any nesting of large and small parts, and keeps chunks short', async () => {
     const leaf = fc.oneof(
       fc.constantFrom(null, 5, [], {}, 'é<\n', 'x'.repeat(9000), 'y'.repeat(30_000)),
       fc.nat(900).map(items),
@@ -54,7 +54,7 @@ describe.each([false, true])('chunked rendering, pretty: %s', (pretty) => {
       expect(parts.map(({ lengthLeft }) => lengthLeft === 0).indexOf(true)).toBe(parts.length - 1);
       expect(Math.max(...parts.map((part) => part.text.length))).toBeLessThan(200_000);
     };
-    for (const value of fc.sample(node, { seed: 1, numRuns: 60 })) holds(value);
+    await fc.assert(fc.property(node, holds), { seed: 1, numRuns: 60 });
   });
 
   test.each([null, undefined, 'x', 5, [undefined, null], new Date(0)])(
