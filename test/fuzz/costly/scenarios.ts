@@ -199,6 +199,25 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     );
   },
 
+  async 'many tags in a query, and in each instance'(target) {
+    const [Node, Tags] = [`${OWN}-tagged`, times(9000, (i) => `t${i}`)];
+    const instance = (i: number) => ({ ID: `i${i}`, Service: OWN, Tags });
+    await setUp(
+      target,
+      times(40, (i) => put('catalog/register', { Node, Address: '10.1.0.1', Service: instance(i) })),
+    );
+    const query = Tags.slice(-5000)
+      .map((tag) => `tag=${tag}`)
+      .join('&');
+    await inOrder(
+      target,
+      [`health/service/${OWN}`, `catalog/service/${OWN}`, 'prometheus/sd'].map((path) =>
+        get(`${path}?${query}`),
+      ),
+    );
+    await setUp(target, [put('catalog/deregister', { Node })]);
+  },
+
   async 'lists of large instances, whose text is six times larger in JSON'(target) {
     const ids = times(8, (i) => `${OWN}-escaped${i}`);
     const Tags = [LARGE_TEXT.replaceAll('a', '<')];
