@@ -112,8 +112,12 @@ const deregister = clientCommand({
     if (Node === '' || (ServiceID === '') !== isWhole)
       throw new Error('Give -node, and either -service-id or -whole-node.');
     const [kind, name] = isWhole ? ['node', Node] : ['service', ServiceID];
-    const removed = client.write('PUT', '/v1/catalog/deregister', {}, { Node, ServiceID });
-    await withErrorPrefix(`Error deregistering ${kind} ${JSON.stringify(name)}`, removed);
+    const failure = `Error deregistering ${kind} ${JSON.stringify(name)}`;
+    const path = `/v1/catalog/node/${encodeURIComponent(Node)}`;
+    const isUnknown = isWhole && (await withErrorPrefix(failure, client.get<unknown>(path))) === null;
+    // Also for an unknown node: if the token merely cannot see it, this reports the missing permission.
+    await withErrorPrefix(failure, client.write('PUT', '/v1/catalog/deregister', {}, { Node, ServiceID }));
+    if (isUnknown) throw new Error(`The catalog has no node ${JSON.stringify(Node)}.`);
     return `Deregistered ${kind}: ${name}\n`;
   },
 });

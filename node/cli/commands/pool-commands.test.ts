@@ -179,3 +179,13 @@ test('catalog errors name the requested resource', async () => {
   );
   expect((await run(['catalog', 'datacenters', 'x'])).err).toBe('Too many arguments (expected 0, got 1)\n');
 });
+
+test('catalog deregister -whole-node fails for a node that is not in the catalog', async () => {
+  const remove = (body: object | null) =>
+    run(['catalog', 'deregister', '-node=n1', '-whole-node'], {
+      'GET /v1/catalog/node/n1': { body },
+      'PUT /v1/catalog/deregister': { body: true },
+    });
+  expect(await remove({ Node: { Node: 'n1' }, Services: {} })).toEqual(done('Deregistered node: n1\n'));
+  expect(await remove(null)).toEqual(failed('The catalog has no node "n1".\n'));
+});
