@@ -15,6 +15,7 @@ useSecuredCluster();
 
 const RULES = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
 const NO_BACKUP = { Name: 'no-backup', Text: 'scheduled snapshots are off on server' };
+const CLIENT_NOT_CHECKED = 'the settings and disks of client (run `proconsul doctor` there)';
 
 const folder = temporaryFolder();
 let server: TestAgent;
@@ -43,7 +44,7 @@ afterAll(async () => {
 async function findings(prefix: string): Promise<string[]> {
   const { stdout } = await cli(server, 'doctor', '-format=json', `-token=${token}`);
   const report = JSON.parse(stdout) as { Findings: { Name: string; Text: string }[]; Unseen: string[] };
-  expect(report.Unseen).toEqual([]);
+  expect(report.Unseen).toEqual([CLIENT_NOT_CHECKED]);
   return report.Findings.filter(({ Name }) => Name.startsWith(prefix)).map(({ Text }) => Text);
 }
 
@@ -125,6 +126,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
         'DNS answer sizes of the services that the token cannot read',
         expect.stringMatching(/^lookups of services .*'service:read'/),
         'the health of the services that the token cannot read',
+        CLIENT_NOT_CHECKED,
       ],
     });
   await client.process.stop();
