@@ -305,7 +305,8 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       });
 
       test('changing an address', async () => {
-        for (const Address of ['192.0.2.1', '192.0.2.2']) await register({ Name: 'db', Address, Port: 5432 });
+        for (const Address of ['192.0.2.1', '192.0.2.2'])
+          await register({ ID: 'db', Name: 'db', Address, Port: 5432 });
       });
 
       test('retiring a live target', async () => {
@@ -362,7 +363,7 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       test('a minute later, all is well and no alert is about to fire', async () => {
         await runFor(SETTLE_MS);
         expect(await operate('proconsul doctor')).toMatch(
-          /^All is well with .*\nBackups: .*\nNote: "db": .*\n$/,
+          /^All is well with .*\nBackups: .*\nNote: "db": .*\nNot checked: the settings and disks of host4 \(.*\)\n$/,
         );
         expect(await query('ALERTS{alertname=~"Proconsul.*"}')).toEqual([]);
         expect(
