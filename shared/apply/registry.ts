@@ -93,7 +93,7 @@ export function register(
       query: {
         cas: current?.Version ?? 0,
         'replace-existing-checks': String(removesChecks),
-        ...(!isRestored && { strict: 'true' }),
+        ...(isRestored && { restored: 'true' }),
       },
       headers: current ? routingHeaders(current) : {},
       body: JSON.stringify(definition),

@@ -150,8 +150,7 @@ async function register(request: HttpRequest): Promise<Reply> {
   // The ID may be that of another agent's own service, which describes the right machine.
   if (mistakes.length > 0 && request.header(CLAIM_HEADER) === '1')
     return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
-  // Undo restores a service as it was, with `cas`.
-  if (mistakes.length > 0 && (cas === undefined || request.query.get('strict') !== undefined))
+  if (mistakes.length > 0 && !request.query.has('restored'))
     throw await registrationRefusal(request, definition, mistakes);
   return done(
     agent.registerService(

@@ -152,7 +152,7 @@ export const AGENT_OPERATIONS = {
     'floating-key',
     'Registers a service.',
     undefined,
-    ['replace-existing-checks', 'cas', 'strict'],
+    ['replace-existing-checks', 'cas', 'restored'],
     { body: ServiceDefinition, otherwise: MODIFIED },
   ),
   agentServicePatch: extension(

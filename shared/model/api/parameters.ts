@@ -100,8 +100,8 @@ export const QUERY_PARAMETERS = {
     'The budget for all versions under the prefix, 1 KiB to 64 MiB. Default: unchanged, initially 8 MiB.',
   ),
   max_stale: text('The maximum staleness, as a duration. Implies `stale`.'),
-  strict: bool(
-    'With `cas`: the definition is new and not restored, so it is refused if it would describe the wrong machine.',
+  restored: presence(
+    'Set by `undo`. A floating service is restored as it was, even if it describes the wrong machine.',
   ),
   'move-checks': bool('Ignored, because checks always move with their instance.'),
   missing: presence('Only the lookups of names without an instance.'),

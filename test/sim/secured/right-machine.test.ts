@@ -36,7 +36,7 @@ test('every way to describe the wrong machine is refused', () =>
   run(async ({ cluster, patch, put, register }) => {
     expect([await register({}), await register({ Address: ELSEWHERE, Check })]).toEqual([400, 400]);
     expect([
-      await register({}, '?cas=0&strict'),
+      await register({}, '?cas=0'),
       await register({ Name: undefined }, '', { token: MANAGEMENT }),
     ]).toEqual([400, 400]);
     expect(await cluster.ok('GET', 'catalog/service/a-web')).toEqual([]);
@@ -80,9 +80,10 @@ test("an agent's own service can be retried while that agent has left", () =>
 test('a restored service keeps running, and can be registered again and edited, but gains no other mistake', () =>
   run(async ({ patch, reaches, register }) => {
     const stored = { Address: ELSEWHERE, Check };
-    expect([await register(stored, '?cas=0'), await register({ ...stored, Tags: ['again'] })]).toEqual([
-      200, 200,
-    ]);
+    expect([
+      await register(stored, '?cas=0&restored'),
+      await register({ ...stored, Tags: ['again'] }),
+    ]).toEqual([200, 200]);
     expect([await patch({ Address: '192.0.2.2' }), await register({ Check })]).toEqual([200, 400]);
     await reaches({ Status: 'passing' });
   }));
