@@ -2,6 +2,7 @@
 
 import { defaultPort } from '../catalog/service-ports.ts';
 import { formatDurationNs } from '../formats/durations.ts';
+import { joinHostPort } from '../formats/go-errors.ts';
 import { isEmptyJson } from '../formats/json.ts';
 import type { TreeValue } from '../formats/tree.ts';
 import { EMPTY_PROXY, ServiceProxy } from '../model/catalog.ts';
@@ -133,18 +134,25 @@ function canonicalSidecar(sidecar: Sidecar, parent: ServiceDefinition): Sidecar 
   return withoutDefaults(ServiceDefinition.fields, own, {
     ...identity,
     Kind: 'connect-proxy',
+    Address: parent.Address,
     Tags: parent.Tags,
     Meta: parent.Meta,
-    Checks: defaultSidecarChecks(parentId, sidecar.Port ?? 0),
+    Checks: defaultSidecarChecks(parent, sidecar, sidecar.Port ?? 0),
   });
 }
 
 const LISTENING_INTERVAL_NS = 10e9;
 
 /** The checks of a sidecar that defines none. */
-export function defaultSidecarChecks(parentId: string, port: number): CheckDefinition[] {
+export function defaultSidecarChecks(
+  parent: ServiceDefinition,
+  sidecar: Sidecar,
+  port: number,
+): CheckDefinition[] {
+  const parentId = idOf(parent);
+  const host = sidecar.Address || parent.Address || sidecar.Proxy?.LocalServiceAddress || '127.0.0.1';
   return [
-    { Name: 'Connect Sidecar Listening', TCP: `127.0.0.1:${port}`, Interval: LISTENING_INTERVAL_NS },
+    { Name: 'Connect Sidecar Listening', TCP: joinHostPort(host, port), Interval: LISTENING_INTERVAL_NS },
     { Name: `Connect Sidecar Aliasing ${parentId}`, AliasService: parentId },
   ];
 }

@@ -47,6 +47,24 @@ export function mistakesOf(definition: ServiceDefinition, formerAddress = ''): M
 /** The ways in which a floating service would describe the machine of its agent, which the caller has not chosen. */
 export function floatingMistakes(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
   if (isOneMachine(machines)) return [];
+  const sidecar = definition.Connect?.SidecarService;
+  // A sidecar always gets a port, and by default its service's address.
+  const parts = sidecar
+    ? [
+        definition,
+        {
+          ...sidecar,
+          Name: '',
+          Address: sidecar.Address || (definition.Address ?? ''),
+          Port: sidecar.Port || 1,
+        },
+      ]
+    : [definition];
+  const all = parts.flatMap((part) => ownMistakes(part, machines));
+  return all.filter(({ Rule }, at) => all.findIndex((each) => each.Rule === Rule) === at);
+}
+
+function ownMistakes(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
   const { Address = '' } = definition;
   const homes = machines.filter(({ address }) => address === machineAt(Address));
   const bound = checksOf(definition).filter((check) => examinesOwnMachine(check, Address));

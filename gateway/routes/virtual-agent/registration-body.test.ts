@@ -16,6 +16,7 @@ test('an outline has the targets of the checks under their canonical names', () 
     Connect: { SidecarService: { Check: { TCP: 'localhost:21000' } } },
   };
   expect(outlineOf(body)).toEqual({
+    Connect: { SidecarService: { Name: '', Address: '', Port: 0, Checks: [{ TCP: 'localhost:21000' }] } },
     Name: 'web',
     Address: '10.0.0.5',
     Port: 0,

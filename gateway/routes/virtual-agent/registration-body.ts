@@ -13,16 +13,27 @@ export function fieldOf(body: unknown, ...names: readonly string[]): string {
 
 /** The checks of a service definition and its sidecar. */
 export function checksIn(body: unknown, id: string): { check: unknown; serviceId: string }[] {
-  const connect = goField(body, 'Connect');
-  const sidecar = goField(connect, 'SidecarService') ?? goField(connect, 'sidecar_service');
   return [
     ...ownChecks(body).map((check) => ({ check, serviceId: id })),
-    ...ownChecks(sidecar).map((check) => ({ check, serviceId: `${id}-sidecar-proxy` })),
+    ...ownChecks(sidecarIn(body)).map((check) => ({ check, serviceId: `${id}-sidecar-proxy` })),
   ];
 }
 
 /** The service's address and port, and what its checks probe. */
 export function outlineOf(body: unknown): ServiceDefinition {
+  const sidecar = sidecarIn(body);
+  return {
+    ...ownOutline(body),
+    ...(isRecord(sidecar) && { Connect: { SidecarService: ownOutline(sidecar) } }),
+  };
+}
+
+function sidecarIn(body: unknown): unknown {
+  const connect = goField(body, 'Connect');
+  return goField(connect, 'SidecarService') ?? goField(connect, 'sidecar_service');
+}
+
+function ownOutline(body: unknown): Omit<ServiceDefinition, 'Connect'> {
   return {
     Name: fieldOf(body, 'Name'),
     Address: fieldOf(body, 'Address'),

@@ -32,6 +32,7 @@ export function sidecarDefinition(
   const id = sidecarIdOf(parentId);
   const { Port = freePort(id, services, ports), Connect, ...rest } = wanted;
   const { Tags, Meta, Token } = parent;
+  const Address = wanted.Address || parent.Address;
   return {
     Kind: 'connect-proxy',
     ...(Tags !== undefined && { Tags }),
@@ -39,11 +40,12 @@ export function sidecarDefinition(
     ...(Token !== undefined && { Token }),
     ...rest,
     ID: id,
+    ...(Address && { Address }),
     Name: wanted.Name || `${parent.Name}-sidecar-proxy`,
     Port,
     ...(Connect?.Native === true && { Connect: { Native: true } }),
     Proxy: sidecarProxy(wanted.Proxy ?? EMPTY_PROXY, parent, parentId),
-    ...(checksOf(wanted).length === 0 && { Checks: defaultSidecarChecks(parentId, Port) }),
+    ...(checksOf(wanted).length === 0 && { Checks: defaultSidecarChecks(parent, wanted, Port) }),
   };
 }
 

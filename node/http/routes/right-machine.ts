@@ -50,9 +50,19 @@ export async function registrationRefusal(
 
 /** Ties the checks of a floating service's own machine to the agent there, if there is one. */
 export function withBoundChecks(request: HttpRequest, definition: ServiceDefinition): ServiceDefinition {
-  const { Address = '', Check, Checks } = definition;
-  const bind = (check: CheckDefinition) => boundIfNeeded(request, check, Address);
-  return { ...definition, ...(Check && { Check: bind(Check) }), ...(Checks && { Checks: Checks.map(bind) }) };
+  const bound = <Part extends Pick<ServiceDefinition, 'Address' | 'Check' | 'Checks'>>(part: Part): Part => {
+    const { Check, Checks } = part;
+    const bind = (check: CheckDefinition) =>
+      boundIfNeeded(request, check, part.Address || (definition.Address ?? ''));
+    return { ...part, ...(Check && { Check: bind(Check) }), ...(Checks && { Checks: Checks.map(bind) }) };
+  };
+  const { Connect } = definition;
+  return {
+    ...bound(definition),
+    ...(Connect?.SidecarService && {
+      Connect: { ...Connect, SidecarService: bound(Connect.SidecarService) },
+    }),
+  };
 }
 
 /** The check as it is added to a floating service. @throws ConsulError 400 */

@@ -36,10 +36,11 @@ export function requireValidUpdate(
   admits: AdmitsKey,
 ): void {
   const updated = updatedService(service, update);
-  const copied = ({ Meta, Port, Tags }: Service) => JSON.stringify([Meta ?? {}, Port ?? 0, Tags ?? []]);
+  const copied = ({ Address, Meta, Port, Tags }: Service) =>
+    JSON.stringify([Address, Meta ?? {}, Port ?? 0, Tags ?? []]);
   if (hasSidecar && copied(updated) !== copied(service))
     throw badRequest(
-      "The service's sidecar copies its port, tags and Meta. To change them, register the service again.",
+      "The service's sidecar copies its address, port, tags and Meta. To change them, register the service again.",
     );
   const needsPort = service.Kind && service.Kind !== 'ingress-gateway' && service.Port;
   const problem =

@@ -46,6 +46,23 @@ test('every way to describe the wrong machine is refused', () =>
     expect(await put('agent/check/register', { Name: 'more', ServiceID: 'web', ...Check })).toBe(400);
   }));
 
+test("a sidecar has its service's address, as in Consul 1.16, and describes no other machine", () =>
+  run(async ({ cluster, register }) => {
+    const withSidecar = (fields, SidecarService) =>
+      register({ ...fields, Connect: { SidecarService } }, '', { token: MANAGEMENT });
+    expect([
+      await withSidecar({ Port: 0 }, {}),
+      await withSidecar({ Address: ELSEWHERE }, { Check }),
+    ]).toEqual([400, 400]);
+    expect(await withSidecar({ Address: ELSEWHERE }, {})).toBe(200);
+    expect(await cluster.ok('GET', 'health/connect/a-web')).toMatchObject([
+      { Service: { Address: ELSEWHERE } },
+    ]);
+    expect(
+      (await cluster.call('PATCH', 'agent/service/web', { body: { Address: '192.0.2.2' } })).status,
+    ).toBe(400);
+  }));
+
 test.each(NODES)("an agent's own service on %s is updated in place", (via) =>
   run(async ({ reaches, register }) => {
     expect([await register({}, '', { via }), await register({ Check })]).toEqual([200, 200]);
