@@ -49,6 +49,7 @@ export const HTTP_EXAMPLES: Readonly<Record<string, Example>> = {
   catalogRegister: { body: REGISTRATION },
   sessionCreate: { body: { TTL: '24h' } },
   internalBatch: { query: `path=/v1/health/service/${FILLED.service}` },
+  internalGatewayStatus: { body: { Name: '@' } },
   aclTemplatedPolicy: { path: ['builtin/service'] },
   aclTemplatedPolicyPreview: { path: ['builtin/service'], body: { name: '@' } },
   aclLogin: { body: { AuthMethod: 'narrow', BearerToken: jwtOf({ sub: 'a' }) } },
@@ -67,6 +68,7 @@ export const HTTP_EXAMPLES: Readonly<Record<string, Example>> = {
 export const BY_ID = { id: UUID, accessor: UUID };
 
 export const RPC_EXAMPLES: Readonly<Record<string, object>> = {
+  'Gateway.Status': { Name: '@', IsStopped: false },
   'ACL.AuthMethodSet': { method: { ...LOGIN_METHOD, Name: '@' } },
   'ACL.BindingRuleSet': { rule: NARROW_RULE, isNew: true },
   'ACL.Login': { method: 'narrow', credential: jwtOf({ sub: 'a' }) },

@@ -21,7 +21,7 @@ export interface CostlyOptions {
 
 export interface CostlyReport {
   readonly problems: readonly string[];
-  /** The operations of which no request was accepted. */
+  /** The operations whose small request was refused. */
   readonly refused: readonly string[];
 }
 
@@ -32,7 +32,7 @@ export async function sendCostlyRequests(options: CostlyOptions): Promise<Costly
   const { casesPerOperation, grownShare = 1, only, seed, tell = () => undefined } = options;
   await using target = await Target.start((name, tookMs) => tell(`    ${name}: a turn of ${tookMs} ms`));
   const problems: string[] = [];
-  const refused = new Set<string>();
+  const refused: string[] = [];
   const inspect = async (what: string) => {
     for (const finding of await target.inspect()) {
       problems.push(`${what}: ${finding}`);
@@ -75,13 +75,11 @@ export async function sendCostlyRequests(options: CostlyOptions): Promise<Costly
           name: `${OWN}-${objects++}`,
         });
       });
-      if (share > 0) refused.delete(subject.name);
       tell(`${what}: ${share.toFixed(4)} ${refusal} (${Math.round(performance.now() - startedMs)} ms)`);
       await inspect(`${what}, ${JSON.stringify(look)}`);
       return share;
     };
-    refused.add(subject.name);
-    await grow([]);
+    if ((await grow([])) === 0) refused.push(subject.name);
     if (!dice.chance(grownShare)) continue;
     const limits: Growth[] = [];
     for (const dimension of inTurn(dimensionsOf(subject.input), dice).slice(0, casesPerOperation)) {
@@ -93,7 +91,7 @@ export async function sendCostlyRequests(options: CostlyOptions): Promise<Costly
   }
   await target.reset();
   await inspect('restarting');
-  return { problems, refused: [...refused] };
+  return { problems, refused };
 }
 
 function describe({ path, isCollection }: Dimension): string {
