@@ -93,7 +93,8 @@ describe.runIf(canUseNamespaces() && canFakeClocks())('twelve years', () => {
         if (host) machines.setClock(HOSTS[host], today);
         else await operate(command).catch((error) => Promise.reject(new AbortPolling(error.message)));
       }
-      expect(JSON.stringify([...Findings, ...Unseen])).toBe('[]');
+      expect(JSON.stringify(Findings)).toBe('[]');
+      expect(Unseen).toEqual(['the settings and disks of client (run `proconsul doctor` there)']);
       expect(actions).toEqual(expect.arrayContaining(expected));
       expect(Backup.AgeSeconds).toBeLessThan(3600);
     });
