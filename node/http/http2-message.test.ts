@@ -26,6 +26,16 @@ test('a cancelled response is unfinished, so that its blocking query ends', asyn
   expect(response.writableFinished).toBe(false);
 });
 
+test("a request's peer can be logged after its connection has closed", async () => {
+  const { server, session } = await openSession();
+  session.request();
+  const [stream, headers] = await once(server, 'stream');
+  const [request, closed] = [http2Request(stream, headers), once(stream.session, 'close')];
+  session.destroy();
+  await closed;
+  expect(request.socket.remoteAddress).toBe('127.0.0.1');
+});
+
 test.each([undefined, 8])('an upload that is cut short is rejected, with the length %s', async (length) => {
   const { server, session } = await openSession();
   session.request({ ':method': 'PUT', 'content-length': length }).write('half');

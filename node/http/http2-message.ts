@@ -29,11 +29,13 @@ export function http2Request(stream: ServerHttp2Stream, headers: IncomingHttpHea
   // The body reader expects the HTTP/1.1 marker for a body of unknown length.
   if (!stream.endAfterHeaders && headers['content-length'] === undefined)
     rawHeaders.push('Transfer-Encoding', 'chunked');
+  // A session's socket throws on every access once it has closed.
+  const { localAddress, remoteAddress, remotePort } = stream.session?.socket ?? {};
   return {
     method: String(headers[':method']),
     url: escapeNonAscii(String(headers[':path'])),
     rawHeaders,
-    socket: stream.session?.socket ?? {},
+    socket: { localAddress, remoteAddress, remotePort },
     body: stream.endAfterHeaders ? NO_BYTES : stream,
   };
 }
