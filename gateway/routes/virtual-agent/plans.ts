@@ -245,7 +245,7 @@ function wrongMachineRefusal(
   if (view.backend.kind !== 'consul') return undefined;
   if (mistakes.length > 0)
     return view.unaskedNames === ''
-      ? textResponse(400, floatingRefusal(mistakes))
+      ? textResponse(400, `${floatingRefusal(mistakes)} Only the agents in GATEWAY_NODES count.`)
       : messages.undecided(call, view.unaskedNames, false);
   const needsHome =
     !isOneMachine(machines) && checksOf(definition).some((check) => examinesOwnMachine(check, Address));

@@ -13,7 +13,7 @@ import { reported } from './finding.ts';
 const TIMEOUT_MS = 5000;
 /** A gateway does not tell its name, so the one that is queried may be among those without a report. */
 const UNREPORTED =
-  'the leader has no report from it, which is normal for a Worker; the clock of the queried gateway was read';
+  'the leader has no report from it, which is normal for a Worker, or follows from a refused token; the clock of the queried gateway was read';
 
 export const GATEWAY_MISSING = reported('gateway-missing');
 
