@@ -101,10 +101,15 @@ export async function knownServers(client: ApiClient, source: string): Promise<M
   return { peers: (await Ledger.open(client)).get(SERVERS)?.split(' ') ?? [], datacenter };
 }
 
-/** Whether the importer that was just stopped has neither a successor nor a record of the migration's end. */
-export async function isStateLost(client: ApiClient): Promise<boolean> {
-  const { Homes } = await readMigration(client);
-  return Homes.length === 0 && (await Ledger.open(client)).get(FINISHED) === undefined;
+/** @returns why the importer that was just stopped must start again; undefined if it has a successor, or the migration has ended */
+export async function reasonToRestart(client: ApiClient): Promise<string | undefined> {
+  const { Homes, Importer } = await readMigration(client);
+  if (Importer !== '') return undefined;
+  if (Homes.length > 0)
+    return 'A snapshot restore has stopped this importer, unless the migration was abandoned. Each key keeps its home: start the importer again.';
+  return (await Ledger.open(client)).get(FINISHED) === undefined
+    ? 'This cluster has lost the state of the migration, probably to a snapshot restore. Both clusters accept writes to all keys: start the importer again.'
+    : undefined;
 }
 
 const serversOf = (client: ApiClient) => client.get<string[]>('/v1/status/peers');

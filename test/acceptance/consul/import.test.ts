@@ -251,7 +251,8 @@ describe.runIf(consul !== undefined)('a Consul server and a Proconsul server, bo
       const importer = await mirroring();
       await command(['snapshot', 'restore', file]);
       expect(await importer.exited).toMatchObject({ code: 1 });
-      expect(importer.output()).toContain('Both clusters accept writes');
+      expect(importer.output()).toContain('Each key keeps its home: start the importer again');
+      expect(await command(['kv', 'put', 'unmoved', 'x'])).toContain('is still Consul');
     });
 
     test('reports that Consul is silent, and keeps copying after its connections break', async () => {

@@ -6,7 +6,7 @@ import { printableLine, table } from '../../../cli-runtime/table.ts';
 import { finish, finishWithoutSource } from '../../../migration/finish.ts';
 import { Ledger, requireMigrationSupport, Superseded } from '../../../migration/ledger.ts';
 import { Loop } from '../../../migration/mirror/loop.ts';
-import { isStateLost, knownServers, mirror, takeOver } from '../../../migration/mirror/mirror.ts';
+import { knownServers, mirror, reasonToRestart, takeOver } from '../../../migration/mirror/mirror.ts';
 import { type Comparison, ObjectMirror, problemsOf } from '../../../migration/mirror/mirror-objects.ts';
 import { applyOneWay, type OneWayPlan, oneWayTask, planOneWay } from '../../../migration/mirror/one-way.ts';
 import { changeLines } from '../../../migration/plans/changes.ts';
@@ -168,10 +168,8 @@ async function migrate(run: Run, oldServers: Servers, at: string): Promise<numbe
     await Promise.all([applied, mirror(clusters, oldServers, tasks, overwrite, io)]);
   } catch (error) {
     if (!(error instanceof Superseded)) throw error;
-    if (await isStateLost(client))
-      throw new Error(
-        'This cluster has lost the state of the migration, probably to a snapshot restore. Both clusters accept writes to all keys: start the importer again.',
-      );
+    const reason = await reasonToRestart(client);
+    if (reason !== undefined) throw new Error(reason);
     io.out('Stopping: another importer or -finish has taken over.\n');
   }
   return 0;
