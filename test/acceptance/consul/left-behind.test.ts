@@ -114,10 +114,7 @@ describe.runIf(consul !== undefined)('after import -finish', () => {
     expect((await put('deregister/twice')).status).toBe(200);
     expect(await placesOf('twice')).toEqual([]);
     const ambiguous = await put('deregister/rival');
-    expect([ambiguous.status, await ambiguous.text()]).toEqual([
-      400,
-      expect.stringContaining('several copies'),
-    ]);
+    expect([ambiguous.status, ambiguous.text]).toEqual([400, expect.stringContaining('several copies')]);
     expect(await placesOf('rival')).toEqual(['client1 rival', 'server1-consul rival']);
   });
 

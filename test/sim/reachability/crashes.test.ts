@@ -10,6 +10,8 @@ import { SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
 
 const REFUSED = { ...critical('closed'), isRefused: true };
+/** Only a stored or restored floating service can refer to its agent's machine. */
+const RESTORE = 'agent/service/register?restored';
 const APP = { ID: 'app', Name: 'a-app', Address: '192.0.2.1', Port: 80, Check: { TTL: '10s' } };
 
 /** Runs a scenario in which every port accepts until `ports.isOpen` is false. */
@@ -48,6 +50,7 @@ test('an agent connects once, and only to the instances that allow it', () =>
       await start(cluster, at(3), { query: '', headers: ['X-Forwarded-For', APP.Address] });
       await start(cluster, at(4, meta('true')), { query: '' });
       await start(cluster, at(5, meta('false')));
+      await cluster.ok('PUT', RESTORE, { body: at(6, { Address: '' }) });
       await start(cluster, at(6, { Address: '' }));
     }
     expect(dialled).toEqual(['192.0.2.1:2', '192.0.2.1:3', '192.0.2.1:4']);
@@ -135,7 +138,7 @@ test.each([
   ['a repeated agent-local registration', 'client1', register(WEB)],
 ])('a restarted instance is back within a second after %s', (_, via, change) =>
   run(async (cluster, ports) => {
-    await cluster.ok('PUT', 'agent/service/register', { via, body: WEB });
+    await cluster.ok('PUT', RESTORE, { via, body: WEB });
     ports.isOpen = false;
     await cluster.ok('PUT', 'agent/service/recheck/app?hold=closed', { via });
     await cluster.sleep(1000);
