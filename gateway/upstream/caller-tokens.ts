@@ -21,8 +21,8 @@ const TOKEN_HEADER: ReadonlySet<string> = new Set(['x-consul-token']);
 
 /** Whether only servers and configured agents may receive the request. Logins have their credentials in the body. */
 export function isConfidential(request: PoolRequest): boolean {
-  const { isAgentCall, isOwn, isRead } = request.kind;
-  if (isAgentCall || isOwn) return false;
+  const { isAgentCall, isOwn, isRead, routesAgentCall } = request.kind;
+  if (isAgentCall || isOwn || routesAgentCall) return false;
   return (
     hasToken(request) || (!isRead && request.target.startsWith('/v1/acl/')) || tokenInBody(request) !== ''
   );

@@ -241,7 +241,10 @@ async function readCatalog(
   try {
     // A heartbeat that waited for a silent server would miss its TTL.
     const isUrgent = !needsLeader(call);
-    const response = await context.live({ ...internalRequest(call, 'GET', target), retryForMs, isUrgent });
+    const request = internalRequest(call, 'GET', target);
+    // A gateway that reaches only client agents must still find the owner, or a registration would move its service.
+    const kind = { ...request.kind, routesAgentCall: true } as const;
+    const response = await context.live({ ...request, kind, retryForMs, isUrgent });
     const isRejected = response.status === 400 || response.status === 403;
     return isRejected ? rejection(response) : catalogFindings(context, call, response);
   } catch (error) {
