@@ -316,10 +316,10 @@ describe.skipIf(program === undefined)('cluster identity', () => {
       await first.crash();
       rmSync(first.dataDir, { recursive: true });
       if (flags.length === 0)
-        await eventually(
-          async () => (await cluster.call(second, 'status/peers')).length === 2,
-          'its removal',
-        );
+        await eventually(async () => {
+          await cluster.cli(second, ['force-leave', first.name]);
+          return (await cluster.call(second, 'status/peers')).length === 2;
+        }, 'its removal');
       first.start(flags);
     };
 

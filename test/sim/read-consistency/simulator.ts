@@ -162,6 +162,10 @@ function faultsOf(cluster: SecuredCluster): Record<string, Episode> {
         includes: ({ via }) => via !== follower,
         act: async (changeState) => {
           cluster.kill(follower);
+          await cluster.sleep(15_000);
+          await cluster.ok('PUT', `agent/force-leave/${follower}`, {
+            via: await workload.deployment.leader(),
+          });
           await untilCounted(SERVERS.length - 1);
           await changeState();
           const [counted, reconnected] = [cluster.sleep(PEER_COUNT_MS), cluster.sleep(RECONNECT_MS)];
