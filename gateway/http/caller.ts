@@ -19,7 +19,7 @@ export function tokenOf(target: string, headers: HeaderList): string {
   return scheme?.toLowerCase() === 'bearer' ? (token ?? '') : '';
 }
 
-/** Whether the request has a token other than the anonymous one, which everybody knows. */
+/** Whether the request has a token other than the anonymous one, whose secret is public. */
 export function hasToken({
   target,
   headers,

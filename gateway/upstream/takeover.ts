@@ -4,7 +4,7 @@ import type { ListedAgent } from './pool-listing.ts';
 
 export type Place = Pick<ListedAgent, 'name' | 'role' | 'url' | 'address'>;
 
-/** What a survey has found of the other cluster. */
+/** The survey results for the other cluster. */
 export interface Newcomer {
   /** Its live agents, as far as the gateway's token may list them. */
   readonly agents: readonly Place[];

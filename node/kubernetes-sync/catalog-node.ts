@@ -115,7 +115,7 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
     return refusals;
   }
 
-  /** What the last complete pass cannot vouch for. */
+  /** The instances that the last complete pass could not confirm. */
   unconfirmed(): Unconfirmed {
     const IDs = this.#outdated;
     if (!this.#isFiltered) return { IDs };

@@ -10,7 +10,7 @@ const MAX_RESERVE = 1024;
 const MIN_CONNECTIONS = 8;
 /** A client that has paused for less than this is at work, and a close would race with its next request. */
 export const MIN_IDLE_MS = 1000;
-/** At the ceiling, a connection that was never reused is closed at once if this many newer ones wait, so that a flood locks nobody out. */
+/** At the ceiling, a connection that was never reused is closed at once if this many newer ones wait, so that a flood cannot starve new clients. */
 export const CROWD = 32;
 
 export type ReserveEvent = 'closed' | 'refused';

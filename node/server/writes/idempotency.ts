@@ -3,7 +3,7 @@
  * returned only to the request that caused it.
  *
  * The command carries a digest of the request's token, endpoint and arguments. Entries from below protocol level 4 have
- * none, so their results are returned to nobody.
+ * none, so their results are never replayed.
  */
 
 import { hash } from 'node:crypto';

@@ -1,4 +1,4 @@
-/** What a real syncer confirms while its policy is narrowed. The leader's ten minutes are simulated elsewhere. */
+/** A real syncer's confirmations under a narrowed ACL policy. The leader's ten minutes are simulated elsewhere. */
 
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

@@ -505,7 +505,7 @@ describe('doctor', () => {
     expect(silent.requests.map(({ headers }) => headers['x-consul-token'])).toEqual([undefined, undefined]);
   });
 
-  test('examines a client that is open to everybody, and lists the others as not checked', async () => {
+  test('examines a client with an unauthenticated API, and lists the others as not checked', async () => {
     const open = await start(server('c1', { settings: { ...OPEN, EnableRemoteScriptChecks: true } }));
     const clients = ['c1', 'c2'].map((name) => ({ ...pooled(name, open.address), role: 'client' }));
     const members = ['c1', 'c2'].map((name) => ({ ...member(name), Addr: '127.0.0.1' }));

@@ -330,7 +330,7 @@ function clientUrls(agents: readonly PoolAgent[], members: readonly Member[]): M
   );
 }
 
-/** Sends no token, because any member can be a client agent. Those that are open to everybody need none. */
+/** Sends no token, because any member can be a client agent. An unauthenticated API needs none. */
 async function openClients(
   client: ApiClient,
   urls: ReadonlyMap<string, string>,
