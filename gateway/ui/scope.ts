@@ -6,10 +6,11 @@ import type { Clock } from '../../shared/env.ts';
 import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
 import { absenceText, type Backend, lacks } from '../../shared/model/api/support.ts';
 import { AbsenceError, type ApiRequest, type ApiResponse, type CallApi } from './api.ts';
-import type { Editing } from './kv/kv-editing.ts';
 import type { Live } from './live/live.ts';
+import type { Visit } from './visit.ts';
 
 export interface Scope {
+  readonly visit: Visit;
   readonly dc: string;
   /** `http://127.0.0.1:8500`, for command lines that the user may copy. */
   readonly origin: string;
@@ -36,8 +37,6 @@ export interface Scope {
   narrow(parameters: Readonly<Record<string, string>>): void;
   /** Sets the document title. */
   setTitle(title: string): void;
-  /** Unsaved KV drafts by datacenter and key. They survive navigation. */
-  readonly unsaved: Map<string, Editing>;
   readonly clock: Clock;
   openTokenDialog(): void;
   /** Opens a confirmation dialog for an irreversible action and runs the action if the user confirms. */
@@ -81,6 +80,39 @@ export function useLive<T>(request: ApiRequest, read: (response: ApiResponse) =>
   useLayoutEffect(() => () => live.close(), [live]);
   return live;
 }
+
+/** Returns a part of the visit, and re-renders the component when it changes. */
+export function useVisit<T>(visit: Visit, select: () => T): T {
+  const [, redraw] = useReducer((count: number) => count + 1, 0);
+  const selected = select();
+  useLayoutEffect(() => {
+    const check = () => select() !== selected && redraw(undefined);
+    check();
+    return visit.subscribe(check);
+  });
+  return selected;
+}
+
+/** Undefined discards the draft. */
+export type SetDraft<T> = (next: T | undefined | ((before: T | undefined) => T | undefined)) => void;
+
+/**
+ * Holds a form's unsaved input, with the version that it is based on. A draft survives navigation and the end of a
+ * token, makes the browser ask before it leaves the UI, and ends with the visit.
+ *
+ * @param name identifies the form and its object within the datacenter
+ */
+export function useDraft<T extends object>(name: string): [T | undefined, SetDraft<T>] {
+  const { dc, visit } = useScope();
+  const id = draftId(dc, name);
+  const read = () => visit.drafts.get(id) as T | undefined;
+  return [
+    useVisit(visit, read),
+    (next) => visit.setDraft(id, typeof next === 'function' ? next(read()) : next),
+  ];
+}
+
+export const draftId = (dc: string, name: string): string => `${dc} ${name}`;
 
 /** Returns the error that an operation would fail with, if the cluster is known to lack it. */
 export function useAbsence(operation: keyof typeof REQUIREMENTS): AbsenceError | undefined {

@@ -26,6 +26,8 @@ export interface Token extends Grants {
   readonly description: string;
   /** The person who signed in for the token, or ''. */
   readonly user: string;
+  /** Identifies that person at their identity provider, unlike a name, which others can take. */
+  readonly subject: string;
   /** The auth method that created the token, or ''. */
   readonly method: string;
   /** Wall-clock times, milliseconds. */
@@ -59,6 +61,7 @@ export function readToken(row: Fields): Token {
     secret: secret === '<hidden>' ? '' : secret,
     description: text(row.Description),
     user: text(row.User),
+    subject: text(row.Subject) || text(row.User),
     method: text(row.AuthMethod),
     createdMs: timeOf(row.CreateTime),
     endsMs: timeOf(row.ExpirationTime),

@@ -1,27 +1,17 @@
 /** Runs bulk writes and shows their progress and failures, also after the user has left their page. */
 
-import { type ComponentChildren, createContext } from 'preact';
-import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { type BulkOptions, writeAll } from '../../../shared/apply/bulk.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { Messages } from '../components/messages.tsx';
 import { pluralize } from '../format.ts';
-import { useScope } from '../scope.ts';
+import { useScope, useVisit } from '../scope.ts';
+import type { Job } from '../visit.ts';
 import { useSend } from './registry.ts';
 
 /** Browsers open six connections per host, and a window's blocking queries hold up to two. */
 const CONCURRENCY = 4;
-
-interface Progress {
-  /** Identifies and stops the run. */
-  readonly controller: AbortController;
-  readonly isRunning: boolean;
-  /** Whether the user has left the page that started the run. */
-  readonly isBackground: boolean;
-  readonly written: number;
-  readonly total: number;
-  readonly failures: readonly string[];
-}
 
 export interface Writer {
   readonly isRunning: boolean;
@@ -36,13 +26,10 @@ export interface Writer {
   execute(total: number, write: (options: BulkOptions) => Promise<string[]>): Promise<boolean>;
 }
 
-const ReportContext = createContext<(progress: Progress) => void>(() => undefined);
-
 export function useWriter(): Writer {
-  const { announce, clock } = useScope();
+  const { announce, clock, visit } = useScope();
   const send = useSend();
-  const report = useContext(ReportContext);
-  const [shown, setShown] = useState<Progress>();
+  const [shown, setShown] = useState<Job>();
   const onLeave = useRef<() => void>(undefined);
   useEffect(() => () => onLeave.current?.(), []);
   const writer: Writer = {
@@ -59,7 +46,7 @@ export function useWriter(): Writer {
     async execute(total, write) {
       const controller = new AbortController();
       let written = 0;
-      let progress: Progress = {
+      let progress: Job = {
         controller,
         isRunning: true,
         isBackground: false,
@@ -67,9 +54,9 @@ export function useWriter(): Writer {
         total,
         failures: [],
       };
-      const update = (change: Partial<Progress> = {}): void => {
+      const update = (change: Partial<Job> = {}): void => {
         progress = { ...progress, written, ...change };
-        report(progress);
+        visit.report(progress);
         if (!progress.isBackground) setShown(progress);
       };
       const onWritten = (): void => {
@@ -88,48 +75,26 @@ export function useWriter(): Writer {
   return writer;
 }
 
-/** Shows the runs that have outlived their page. A change of token stops all runs. */
-export function BackgroundWrites({ children }: { children: ComponentChildren }) {
-  const { call } = useScope();
-  const [runs, setRuns] = useState<readonly Progress[]>([]);
-  const report = useCallback((progress: Progress) => {
-    const isKept = progress.isRunning || (progress.isBackground && progress.failures.length > 0);
-    setRuns((before) => {
-      const at = before.findIndex(({ controller }) => controller === progress.controller);
-      return before.toSpliced(at < 0 ? before.length : at, 1, ...(isKept ? [progress] : []));
-    });
-  }, []);
-  useEffect(() => {
-    for (const { controller } of runs) controller.abort();
-  }, [call]);
-  const isRunning = runs.some((run) => run.isRunning);
-  useLayoutEffect(() => {
-    if (!isRunning) return;
-    const askFirst = (event: Event) => event.preventDefault();
-    addEventListener('beforeunload', askFirst);
-    return () => removeEventListener('beforeunload', askFirst);
-  }, [isRunning]);
-  const background = runs.filter(({ isBackground }) => isBackground);
+/** Shows the jobs that have outlived their page. */
+export function BackgroundWrites() {
+  const { visit } = useScope();
+  const jobs = useVisit(visit, () => visit.jobs).filter(({ isBackground }) => isBackground);
+  if (jobs.length === 0) return null;
   return (
-    <ReportContext.Provider value={report}>
-      {children}
-      {background.length > 0 && (
-        <aside class="background-writes" aria-label="Bulk changes">
-          {background.map((run) => (
-            <RunStatus key={run.controller} {...run}>
-              <button type="button" onClick={() => report({ ...run, failures: [] })}>
-                Dismiss
-              </button>
-            </RunStatus>
-          ))}
-        </aside>
-      )}
-    </ReportContext.Provider>
+    <aside class="background-writes" aria-label="Bulk changes">
+      {jobs.map((job) => (
+        <RunStatus key={job.controller} {...job}>
+          <button type="button" onClick={() => visit.report({ ...job, failures: [] })}>
+            Dismiss
+          </button>
+        </RunStatus>
+      ))}
+    </aside>
   );
 }
 
 /** `children` follow the failures. */
-function RunStatus({ children, ...progress }: Progress & { readonly children?: ComponentChildren }) {
+function RunStatus({ children, ...progress }: Job & { readonly children?: ComponentChildren }) {
   const { controller, failures, isRunning, total, written } = progress;
   const title = summaryOf(progress);
   if (!isRunning)
@@ -149,6 +114,6 @@ function RunStatus({ children, ...progress }: Progress & { readonly children?: C
   );
 }
 
-function summaryOf({ written, total }: Progress): string {
+function summaryOf({ written, total }: Job): string {
   return `Applied ${written} of ${pluralize(total, 'change')}`;
 }

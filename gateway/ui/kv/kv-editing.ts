@@ -34,6 +34,9 @@ export interface Editing {
   readonly saved: Draft | undefined;
 }
 
+/** The name of a key's draft. */
+export const keyDraft = (key: string): string => `key ${key}`;
+
 const NO_ENTRY: KvEntry = { key: '', value: '', modifyIndex: 0, createIndex: 0, lockIndex: 0, session: '' };
 
 /** Represents a stored value in the first format that is lossless for it. */

@@ -16,12 +16,11 @@ const POLLING = { everyMs: 1000, timeoutMs: 1900, isProbe: true } as const;
 
 interface ConnectionProps {
   readonly watches: Watches;
-  readonly isExpired: boolean;
   /** The page's datacenter, unless it is the agent's own. */
   readonly remote: string | undefined;
 }
 
-export function Connection({ watches, isExpired, remote }: ConnectionProps) {
+export function Connection({ watches, remote }: ConnectionProps) {
   const leader = useLive(
     { path: '/v1/status/leader', query: { dc: remote, stale: true }, ...POLLING },
     parseJson,
@@ -32,7 +31,7 @@ export function Connection({ watches, isExpired, remote }: ConnectionProps) {
     if (outage === undefined) watches.retry();
   }, [watches, outage]);
   const freshness = watches.freshness();
-  const problem = isExpired ? 'Your sign-in has expired.' : (outage ?? problemOf(freshness));
+  const problem = outage ?? problemOf(freshness);
   if (problem !== undefined)
     return (
       <p class="outdated trouble" role="alert">

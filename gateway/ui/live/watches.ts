@@ -4,6 +4,7 @@ import { queryText } from '../../../shared/client/transport.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { ApiError, ApiRequest, ApiResponse, CallApi } from '../api.ts';
 import type { Scope } from '../scope.ts';
+import type { ResponseCache } from '../visit.ts';
 import { LAGS, type Lag, type Live, POLL_MS, type Watch, watchLive } from './live.ts';
 import { ReadGate } from './read-gate.ts';
 import { watchWindows } from './windows.ts';
@@ -49,14 +50,8 @@ export interface Watches {
   close(): void;
 }
 
-interface CachedResponse {
-  readonly response: ApiResponse;
-  currentAtMs?: number | undefined;
-}
-
-/** Cached responses belong to the token of `send`, so each token needs its own `Watches`. */
-export function createWatches(send: CallApi, env: Env): Watches {
-  const cache = new Map<string, CachedResponse>();
+/** @param cache belongs to the token of `send` */
+export function createWatches(send: CallApi, env: Env, cache: ResponseCache = new Map()): Watches {
   const remember = (key: string, response: ApiResponse) => {
     cache.delete(key);
     cache.set(key, { response });

@@ -21,6 +21,7 @@ import {
   type Editing,
   follow,
   isChanged,
+  keyDraft,
   MISSING_KEY,
   mergedDraft,
   type Stored,
@@ -31,19 +32,14 @@ import { keyPath, kvParts, lastPart, parentFolder } from '../kv/kv-key.ts';
 import { bytesFromBase64, exactFlags, jsonProblem } from '../kv/kv-value.ts';
 import { EnableVersioning, useVersions, Versions } from '../kv/kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
-import { useAbsence, useLive, useScope } from '../scope.ts';
+import { useAbsence, useDraft, useLive, useScope } from '../scope.ts';
 
 /** Larger values are not loaded into the editor. */
 const MAX_BYTES = 2 * 1024 * 1024;
 
-export interface KeyProps {
-  readonly name: string;
-  /** Called when the key starts or stops having unsaved changes. */
-  readonly onUnsaved: () => void;
-}
-
-export function Key({ name, onUnsaved }: KeyProps) {
-  const { announce, call, confirm, dc, go, href, origin, unsaved } = useScope();
+export function Key({ name }: { name: string }) {
+  const { announce, call, confirm, dc, go, href, origin } = useScope();
+  const [unsaved, setUnsaved] = useDraft<Editing>(keyDraft(name));
   const [failure, setFailure] = useState<unknown>();
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
@@ -54,7 +50,6 @@ export function Key({ name, onUnsaved }: KeyProps) {
     : 'It can be restored only if undo is on, or from a backup.';
   useRefreshOnChange(live.value?.entry.modifyIndex, refreshVersions);
   const url = shellQuote(`${origin}${path}`);
-  const id = `${dc} ${name}`;
   const withUndo = useUndoOffer();
   const remove = async ({ entry }: Stored) => {
     setFailure(undefined);
@@ -63,7 +58,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
       announce(`Not deleted: ${name} was modified concurrently`);
       return undefined;
     }
-    unsaved.delete(id);
+    setUnsaved(undefined);
     go(href('kv', ...kvParts({ kind: 'folder', folder: parentFolder(name) })));
     return `Deleted ${name}`;
   };
@@ -91,7 +86,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
       <WriteFailure error={failure} />
       <Loaded live={live}>
         {(latest) =>
-          latest === MISSING_KEY && !unsaved.has(id) ? (
+          latest === MISSING_KEY && unsaved === undefined ? (
             <EmptyState title="No such key" command={`curl -X PUT --data 'hello' ${url}`}>
               It was deleted, never existed, or the token cannot read it. Store a value:
             </EmptyState>
@@ -103,13 +98,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
               Download the value to a file:
             </EmptyState>
           ) : (
-            <Editor
-              name={name}
-              latest={latest}
-              refresh={live.refresh}
-              onUnsaved={onUnsaved}
-              setFailure={setFailure}
-            />
+            <Editor name={name} latest={latest} refresh={live.refresh} setFailure={setFailure} />
           )
         }
       </Loaded>
@@ -124,16 +113,17 @@ export function Key({ name, onUnsaved }: KeyProps) {
   );
 }
 
-interface EditorProps extends KeyProps {
+interface EditorProps {
+  readonly name: string;
   readonly latest: Stored;
   readonly refresh: () => void;
   readonly setFailure: (error: unknown) => void;
 }
 
-function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
-  const { announce, call, dc, unsaved } = useScope();
-  const id = `${dc} ${name}`;
-  const editingRef = useRef(unsaved.get(id));
+function Editor({ name, latest, refresh, setFailure }: EditorProps) {
+  const { announce, call, dc } = useScope();
+  const [unsaved, setUnsaved] = useDraft<Editing>(keyDraft(name));
+  const editingRef = useRef(unsaved);
   const [, redraw] = useState<Editing>();
   const [isRefused, setRefused] = useState(false);
   const [isBusy, setBusy] = useState(false);
@@ -147,10 +137,7 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
 
   const set = (next: Editing) => {
     editingRef.current = next;
-    const wasUnsaved = unsaved.has(id);
-    if (next.saved !== next.draft && isChanged(next)) unsaved.set(id, next);
-    else unsaved.delete(id);
-    if (unsaved.has(id) !== wasUnsaved) onUnsaved();
+    setUnsaved(next.saved !== next.draft && isChanged(next) ? next : undefined);
     redraw(next);
   };
   /** Continues editing with the latest stored version as the base. */

@@ -156,6 +156,18 @@ describe('keys', () => {
     expect(page.text()).toContain("curl -X PUT --data 'hello' http://h:1/v1/kv/a/b");
   });
 
+  test('a new key survives navigation, until it is created', async () => {
+    const form = <KeyValue parts={['a', 'create']} />;
+    const page = await showPage(form);
+    await page.type('#name', 'x');
+    await page.type('#value', 'typed');
+    await page.show(<KeyValue parts={['a', 'b', 'edit']} />);
+    await page.show(form);
+    expect(['#name', '#value'].map((id) => page.find(id).value)).toEqual(['x', 'typed']);
+    await page.submit();
+    expect(page.visit.hasUnsavedWork).toBe(false);
+  });
+
   test('creating a key never overwrites an existing one', async () => {
     const page = await showPage(<KeyValue parts={['a', 'create']} />);
     await page.type('#name', '../x');

@@ -1,6 +1,6 @@
 /** The KV browser: a folder listing next to the key or creation form selected by the URL. */
 
-import { useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { IfAllowed, writingAny, writingTree } from '../acl/permissions.tsx';
 import { type ApiResponse, parseJson } from '../api.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
@@ -11,6 +11,7 @@ import { WriteFailure } from '../components/write-failure.tsx';
 import { shellQuote } from '../format.ts';
 import { LastChanges } from '../history/changes.tsx';
 import { Crumbs } from '../kv/crumbs.tsx';
+import { keyDraft } from '../kv/kv-editing.ts';
 import {
   keyPath,
   keyProblem,
@@ -24,12 +25,11 @@ import { DeletedKeys } from '../kv/kv-versions.tsx';
 import { KvExport } from '../kv-transfer/export.tsx';
 import { KvImport } from '../kv-transfer/import.tsx';
 import { stringList } from '../model.ts';
-import { type PageProps, useAbsence, useLive, useScope } from '../scope.ts';
+import { type PageProps, useAbsence, useDraft, useLive, useScope } from '../scope.ts';
 import { Key } from './key.tsx';
 import { NewKey } from './new-key.tsx';
 
 export function KeyValue({ parts }: PageProps) {
-  const [, redraw] = useReducer((count: number) => count + 1, 0);
   const place = parseKvLocation(parts);
   const folder = place.kind === 'key' ? parentFolder(place.key) : place.folder;
   return (
@@ -41,9 +41,7 @@ export function KeyValue({ parts }: PageProps) {
       <div class={`panes ${place.kind}`}>
         <div class="pane">
           {place.kind === 'folder' && <Folder folder={folder} />}
-          {place.kind === 'key' && (
-            <Key key={place.key} name={place.key} onUnsaved={() => redraw(undefined)} />
-          )}
+          {place.kind === 'key' && <Key key={place.key} name={place.key} />}
           {place.kind === 'new' && <NewKey folder={folder} />}
         </div>
         <section class="side" aria-label={`Keys in ${folder}`}>
@@ -215,7 +213,8 @@ interface EntryProps {
 }
 
 function Entry({ name, isOpen, place, count }: EntryProps) {
-  const { dc, href, query, unsaved } = useScope();
+  const { href, query } = useScope();
+  const [unsaved] = useDraft(keyDraft(name));
   const isFolder = name.endsWith('/');
   const problem = keyProblem(isFolder ? `${name}x` : name);
   const parts = kvParts(isFolder ? { kind: 'folder', folder: name } : { kind: 'key', key: name });
@@ -233,7 +232,7 @@ function Entry({ name, isOpen, place, count }: EntryProps) {
           {lastPart(name)}
         </span>
       )}
-      {unsaved.has(`${dc} ${name}`) && <span class="kind">not saved</span>}
+      {unsaved && <span class="kind">not saved</span>}
     </li>
   );
 }

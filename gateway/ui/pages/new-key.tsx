@@ -7,14 +7,18 @@ import { WriteFailure } from '../components/write-failure.tsx';
 import { checkDraft, type Draft } from '../kv/kv-editing.ts';
 import { KvForm } from '../kv/kv-form.tsx';
 import { keyPath, keyProblem, kvParts, parentFolder } from '../kv/kv-key.ts';
-import { useScope } from '../scope.ts';
+import { useDraft, useScope } from '../scope.ts';
 
-const EMPTY: Draft = { form: 'text', text: '', flags: '0' };
+const EMPTY: { name: string; draft: Draft } = { name: '', draft: { form: 'text', text: '', flags: '0' } };
 
 export function NewKey({ folder }: { folder: string }) {
   const { announce, call, dc, go, href } = useScope();
-  const [name, setName] = useState('');
-  const [draft, setDraft] = useState(EMPTY);
+  const [input = EMPTY, setInput] = useDraft<typeof EMPTY>(`new key ${folder}`);
+  const { name, draft } = input;
+  const change = (part: Partial<typeof EMPTY>) => {
+    const next = { ...input, ...part };
+    setInput(JSON.stringify(next) === JSON.stringify(EMPTY) ? undefined : next);
+  };
   const [failure, setFailure] = useState<unknown>();
   const [taken, setTaken] = useState('');
   const [isBusy, setBusy] = useState(false);
@@ -43,6 +47,7 @@ export function NewKey({ folder }: { folder: string }) {
         body: checked.bytes,
       });
       if (response.text.trim() === 'true') {
+        setInput(undefined);
         announce(`Created ${key}`);
         go(hrefOfKey);
       } else setTaken(hrefOfKey);
@@ -63,7 +68,7 @@ export function NewKey({ folder }: { folder: string }) {
       )}
       <KvForm
         draft={draft}
-        change={setDraft}
+        change={(next) => change({ draft: next })}
         save={() => void save()}
         isJson={name.endsWith('.json') && draft.text !== ''}
         above={
@@ -76,7 +81,7 @@ export function NewKey({ folder }: { folder: string }) {
               required
               value={name}
               aria-describedby="name-hint"
-              onInput={(event) => setName(event.currentTarget.value)}
+              onInput={(event) => change({ name: event.currentTarget.value })}
             />
             {problem === undefined ? (
               <p class="quiet" id="name-hint">
@@ -94,7 +99,11 @@ export function NewKey({ folder }: { folder: string }) {
             <button class="primary" type="submit" disabled={isBusy || name === '' || denial !== undefined}>
               Create key
             </button>
-            <a class="button" href={href('kv', ...kvParts({ kind: 'folder', folder }))}>
+            <a
+              class="button"
+              href={href('kv', ...kvParts({ kind: 'folder', folder }))}
+              onClick={() => setInput(undefined)}
+            >
               Cancel
             </a>
           </>

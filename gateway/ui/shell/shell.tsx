@@ -33,7 +33,7 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
   const datacenters = useLive({ path: '/v1/catalog/datacenters', isConfiguration: true }, (response) =>
     stringList(parseJson(response)),
   );
-  const permissions = useMemo(() => new Permissions(call, clock), [call, clock, session.kind]);
+  const permissions = useMemo(() => new Permissions(call, clock), [call, clock]);
   const isLoading =
     hasAcls === undefined || (hasAcls && (datacenters.value ?? datacenters.error) === undefined);
   const ownPermissions = hasAcls && datacenters.value?.[0] === dc ? permissions : undefined;
@@ -82,11 +82,7 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
             <span class="unseen">Toggle theme</span>
           </button>
         </div>
-        <Connection
-          watches={watches}
-          remote={datacenters.value?.includes(dc, 1) ? dc : undefined}
-          isExpired={session.kind === 'expired'}
-        />
+        <Connection watches={watches} remote={datacenters.value?.includes(dc, 1) ? dc : undefined} />
       </header>
       <main id="main" tabIndex={-1}>
         <PartialView watches={watches} />

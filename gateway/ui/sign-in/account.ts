@@ -4,10 +4,10 @@ import { AUTHORIZE, readToken, type Token } from '../acl/acl.ts';
 import { ApiError, type CallApi, parseJson, postJson } from '../api.ts';
 import { record, records } from '../model.ts';
 
-export type Account = Pick<Token, 'description' | 'endsMs' | 'user'>;
+export type Account = Pick<Token, 'description' | 'accessor' | 'endsMs' | 'subject' | 'user'>;
 
 const SELF = '/v1/acl/token/self';
-const RECOVERY: Account = { description: 'Agent recovery token', endsMs: undefined, user: '' };
+const RECOVERY: Account = readToken({ Description: 'Agent recovery token' });
 
 /**
  * @returns null if the token of `call` does not exist

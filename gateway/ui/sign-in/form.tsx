@@ -1,18 +1,12 @@
 /** The sign-in form: a button for each `oidc` auth method, and a field for a token. */
 
+import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../../shared/errors.ts';
 import { type CallApi, parseJson } from '../api.ts';
 import { records, text } from '../model.ts';
 import { isUnknownToken } from './account.ts';
-import type { LoginChoice } from './oidc.ts';
-
-export interface SignInActions {
-  /** Makes requests without a token. */
-  readonly call: CallApi;
-  withToken(token: string, isKept: boolean): Promise<void>;
-  withMethod(choice: LoginChoice): Promise<void>;
-}
+import type { SignIn } from './use-session.ts';
 
 interface Method {
   readonly name: string;
@@ -20,21 +14,25 @@ interface Method {
 }
 
 interface SignInFormProps {
-  readonly actions: SignInActions;
-  /** Why the last sign-in failed or ended, or ''. */
-  readonly problem: string;
-  /** The account that the provider remembers is signed in or was refused, so every login asks for another. */
-  readonly isSwitching: boolean;
+  readonly signIn: SignIn;
+  readonly onSignedIn?: () => void;
+  /** Precedes the buttons. */
+  readonly children: ComponentChildren;
 }
 
-export function SignInForm({ actions, problem, isSwitching }: SignInFormProps) {
+export function SignInForm({ signIn, onSignedIn, children }: SignInFormProps) {
+  const { state } = signIn.session;
+  const hasExpired = state.kind === 'expired' || (state.kind === 'anonymous' && state.hasExpired);
+  const problem = signIn.failure || (hasExpired ? 'Your sign-in has expired.' : '');
+  // The account that the provider remembers is signed in or was refused, so every login asks for another.
+  const isSwitching = signIn.failure !== '' || state.kind === 'signed-in';
   const [methods, setMethods] = useState<readonly Method[] | Error>();
   const [failure, setFailure] = useState<string>();
   const [token, setToken] = useState('');
   const [isKept, setKept] = useState(false);
   const [isBusy, setBusy] = useState(false);
-  const loadMethods = () => void readMethods(actions.call).then(setMethods, setMethods);
-  useEffect(loadMethods, [actions.call]);
+  const loadMethods = () => void readMethods(signIn.call).then(setMethods, setMethods);
+  useEffect(loadMethods, [signIn.call]);
   const attempt = (action: Promise<void>) => {
     setBusy(true);
     setFailure('');
@@ -49,14 +47,14 @@ export function SignInForm({ actions, problem, isSwitching }: SignInFormProps) {
       .finally(() => setBusy(false));
   };
   const signInWith = (AuthMethod: string, asksForAccount: boolean) =>
-    isBusy || attempt(actions.withMethod({ AuthMethod, isKept, asksForAccount }));
+    isBusy || attempt(signIn.withMethod({ AuthMethod, isKept, asksForAccount }));
   const shownFailure = failure ?? problem;
   return (
     <form
       class="sign-in-form"
       onSubmit={(event) => {
         event.preventDefault();
-        if (!isBusy) attempt(actions.withToken(token.trim(), isKept));
+        if (!isBusy) attempt(signIn.withToken(token.trim(), isKept).then(onSignedIn));
       }}
     >
       {shownFailure !== '' && (
@@ -64,6 +62,7 @@ export function SignInForm({ actions, problem, isSwitching }: SignInFormProps) {
           {shownFailure.replace('rpc error making call: ', '').slice(0, 500)}
         </p>
       )}
+      {children}
       {methods === undefined && <p class="quiet loading">Loading single sign-on methods…</p>}
       {methods instanceof Error ? (
         <p class="quiet">

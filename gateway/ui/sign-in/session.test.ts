@@ -16,7 +16,7 @@ async function signedIn() {
     if ((token !== '' && !valid.has(token)) || request.query?.dc) throw new ApiError(403, 'ACL not found');
     if (request.method === 'PUT') world.writes.push(token);
     if (request.path === '/v1/acl/logout') valid.delete(token);
-    const account = { User: token.slice(0, 3), AuthMethod: 'sso' };
+    const account = { User: 'Ada', Subject: token.slice(0, 3), AuthMethod: 'sso' };
     return { isFound: true, text: JSON.stringify(account) };
   };
   const saved = {
@@ -38,7 +38,7 @@ async function signedIn() {
 
 test('a write with an expired token waits, and is sent once when the same person signs in', async () => {
   const { session, world } = await signedIn();
-  const { call } = session;
+  const { call } = session.visit;
   world.valid.delete('ada1');
   world.cached = 'ada1';
   const write = call(WRITE);
@@ -46,13 +46,13 @@ test('a write with an expired token waits, and is sent once when the same person
   await expect(session.signIn('wrong', false)).rejects.toThrow('ACL not found');
   await session.signIn('ada2', false);
   await write;
-  expect([world.writes, session.call]).toEqual([['ada2'], call]);
+  expect([world.writes, session.visit.call]).toEqual([['ada2'], call]);
 });
 
 test("a waiting write is never sent with another person's token", async () => {
   const { session, world } = await signedIn();
   world.valid.delete('ada1');
-  const refused = expect(session.call(WRITE)).rejects.toThrow('ACL not found');
+  const refused = expect(session.visit.call(WRITE)).rejects.toThrow('The sign-in has ended');
   await expect.poll(() => session.state.kind).toBe('expired');
   await session.signIn('bob1', false);
   await refused;
@@ -61,19 +61,21 @@ test("a waiting write is never sent with another person's token", async () => {
 
 test('a tab that has missed the expiry keeps its pages when another tab signs in', async () => {
   const { session, world } = await signedIn();
-  const { call } = session;
+  const { call } = session.visit;
   world.valid.delete('ada1');
   world.saved = 'ada2';
   world.onStorage();
   await call(WRITE);
-  expect([world.writes, session.call]).toEqual([['ada2'], call]);
+  expect([world.writes, session.visit.call]).toEqual([['ada2'], call]);
 });
 
 test('neither a refusal by another datacenter nor an outage ends the sign-in', async () => {
   const { session, world } = await signedIn();
-  await expect(session.call({ path: '/v1/kv/a', query: { dc: 'dc2' } })).rejects.toThrow('ACL not found');
+  await expect(session.visit.call({ path: '/v1/kv/a', query: { dc: 'dc2' } })).rejects.toThrow(
+    'ACL not found',
+  );
   world.isDown = true;
-  await expect(session.call(WRITE)).rejects.toThrow('Failed to fetch');
+  await expect(session.visit.call(WRITE)).rejects.toThrow('Failed to fetch');
   expect(session.state.kind).toBe('signed-in');
   await expect(session.signOut()).rejects.toThrow('Failed to fetch');
   expect(world.saved).toBe('');

@@ -1,7 +1,8 @@
 /** The tab's sign-in: its token, whose it is, and what happens to requests when it expires. */
 
 import type { Clock } from '../../../shared/env.ts';
-import { ApiError, type ApiRequest, type ApiResponse, type CallApi } from '../api.ts';
+import { ApiError, type CallApi } from '../api.ts';
+import { Visit } from '../visit.ts';
 import { type Account, accountOf, hasEnded, isUnknownToken, seesNothing } from './account.ts';
 import type { SavedToken } from './saved-token.ts';
 
@@ -26,30 +27,21 @@ export interface SessionOptions {
 const LOADING_MS = 3000;
 const RETRY_MS = 5000;
 
-/** One user's time in the tab. It continues across an expiry, so that pages keep their state and unsaved input. */
-interface Visit {
-  token: string;
-  /** Pending while the token has expired. */
-  renewal?: PromiseWithResolvers<void> | undefined;
-}
-
-/** Invariant: `call` changes exactly when `#visit` does, and never sends another visit's token. */
+/** Invariant: `visit` is suspended exactly in the state `expired`, and only one person's tokens ever enter it. */
 export class Session {
   state: SessionState = { kind: 'loading' };
-  call: CallApi;
+  visit = this.#visitOf('');
   readonly #options: SessionOptions;
-  #visit: Visit = { token: '' };
   /** Numbers the changes of token. The result of an earlier one's check is dropped. */
   #turn = 0;
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.call = this.#callOf(this.#visit);
   }
 
   start(): Promise<void> {
     const { saved } = this.#options;
-    saved.watch(() => void (saved.read() === this.#visit.token || this.#adopt(saved.read())));
+    saved.watch(() => void (saved.read() === this.visit.token || this.#adopt(saved.read())));
     return this.#adopt(saved.read());
   }
 
@@ -96,15 +88,13 @@ export class Session {
       hasExpired,
     });
     // The pages of a user who has signed out must not stay on screen.
-    if (token === '' && this.#visit.token !== '') this.#enter('', { kind: 'loading' });
+    if (token === '' && this.visit.token !== '') this.#enter('', { kind: 'loading' });
     const showPages = () => {
       if (turn !== this.#turn || this.state.kind !== 'loading') return;
       this.#enter(token, token === '' ? anonymous(false) : { kind: 'signed-in', account: undefined });
     };
     const timer = clock.setTimer(LOADING_MS, showPages);
     try {
-      // A hidden tab has not noticed the expiry that made the user sign in elsewhere.
-      await this.#awaitsNewToken(this.#visit, this.#visit.token);
       const found = await (token === '' ? seesNothing : accountOf)(callWith(token));
       if (turn !== this.#turn) return;
       if (typeof found === 'boolean') this.#enter('', anonymous(found));
@@ -121,46 +111,39 @@ export class Session {
   }
 
   #enter(token: string, state: SessionState): void {
-    const [before, visit] = [this.state, this.#visit];
-    const users = [before, state].map((each) => ('account' in each && each.account?.user) || '');
-    const isOtherPerson = !users.includes('') && users[0] !== users[1];
-    const isRenewal = before.kind === 'expired' && state.kind === 'signed-in' && !isOtherPerson;
-    if (isRenewal) visit.token = token;
-    else if (token !== visit.token) {
-      this.#visit = { token };
-      this.call = this.#callOf(this.#visit);
+    const [subject, next] = [this.state, state].map(
+      (each) => ('account' in each && each.account?.subject) || '',
+    );
+    if (token === this.visit.token || (subject !== '' && subject === next)) this.visit.resume(token);
+    else {
+      this.visit.end();
+      this.visit = this.#visitOf(token);
     }
-    visit.renewal?.resolve();
-    visit.renewal = undefined;
     this.state = state;
     this.#options.onChange();
   }
 
-  #callOf(visit: Visit): CallApi {
-    const send = async (request: ApiRequest): Promise<ApiResponse> => {
-      await visit.renewal?.promise;
-      request.signal?.throwIfAborted();
+  #visitOf(first: string): Visit {
+    const visit: Visit = new Visit(first, async (request) => {
       const { token } = visit;
       try {
         return await this.#options.callWith(token)(request);
       } catch (error) {
-        // A refused request was not applied, so it can be sent again with the next token.
-        if (isUnknownToken(error) && (await this.#awaitsNewToken(visit, token))) return send(request);
+        // A refused request was not applied, so it can be sent again with the same person's next token.
+        if (isUnknownToken(error) && (await this.#isReplaced(visit, token))) return visit.call(request);
         throw error;
       }
-    };
-    return send;
+    });
+    return visit;
   }
 
-  /** A 403 alone proves nothing: another datacenter refuses a local token with the same error. */
-  async #awaitsNewToken(visit: Visit, token: string): Promise<boolean> {
+  /** Suspends the visit if its token has ended. A 403 alone proves nothing: another datacenter refuses a local token with the same error. */
+  async #isReplaced(visit: Visit, token: string): Promise<boolean> {
     const account = 'account' in this.state ? this.state.account : undefined;
-    const isAwaited = () => visit.renewal !== undefined || visit.token !== token;
-    if (account === undefined || visit !== this.#visit) return false;
-    if (isAwaited()) return true;
-    if (!(await hasEnded(this.#options.callWith(token), account)) || visit !== this.#visit) return false;
-    if (isAwaited()) return true;
-    visit.renewal = Promise.withResolvers();
+    const isOver = () => visit.isSuspended || visit.token !== token;
+    if (account === undefined || isOver()) return isOver();
+    if (!(await hasEnded(this.#options.callWith(token), account)) || isOver()) return isOver();
+    visit.suspend();
     this.state = { kind: 'expired', account };
     this.#options.onChange();
     return true;

@@ -3,31 +3,32 @@
 import { useMemo, useReducer, useState } from 'preact/hooks';
 import type { Env } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { createApi } from '../api.ts';
-import type { SignInActions } from './form.tsx';
-import { beginOidc, completeOidc } from './oidc.ts';
+import { type CallApi, createApi } from '../api.ts';
+import { beginOidc, completeOidc, type LoginChoice } from './oidc.ts';
 import { savedToken } from './saved-token.ts';
 import { Session } from './session.ts';
 
 export interface SignIn {
   readonly session: Session;
-  readonly actions: SignInActions;
-  /** Why the OIDC login that loaded this page failed, or ''. */
+  /** Makes requests without a token. */
+  readonly call: CallApi;
+  /** Whether this page was loaded by the redirect of an identity provider. */
+  readonly isRedeeming: boolean;
+  /** Why that login failed, or ''. */
   readonly failure: string;
+  withToken(token: string, isKept: boolean): Promise<void>;
+  withMethod(choice: LoginChoice): Promise<void>;
+  signOut(): void;
 }
 
 /** Call this before reading `location`, which the end of an OIDC login changes. */
-export function useSession(
-  root: string,
-  apiPrefix: string,
-  env: Env,
-  announce: (text: string) => void,
-): SignIn {
+export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const [failure, setFailure] = useState('');
-  const parts = useMemo(() => {
+  const parts = useMemo((): Omit<SignIn, 'failure'> => {
     const callWith = (token: string) => createApi(() => token, env.clock, apiPrefix);
     const call = callWith('');
+    const announce = (text: string) => session.visit.announce(text);
     const session = new Session({
       callWith,
       saved: savedToken(root, env),
@@ -42,13 +43,20 @@ export function useSession(
       (error: unknown) => setFailure(messageOf(error)),
     );
     void Promise.resolve(login).then(() => session.start());
-    const actions: SignInActions = {
+    return {
+      session,
       call,
+      isRedeeming: login !== undefined,
       withToken: (token, isKept) => session.signIn(token, isKept).then(() => setFailure('')),
       withMethod: (choice) =>
         beginOidc(call, root, env.random, { ...choice, isPopup: session.state.kind === 'expired' }),
+      signOut: () =>
+        void session.signOut().then(
+          () => announce('Signed out'),
+          (error: unknown) =>
+            announce(`Signed out, but the token stays valid until it expires: ${messageOf(error)}`),
+        ),
     };
-    return { session, actions };
-  }, [root, apiPrefix, env, announce]);
+  }, [root, apiPrefix, env]);
   return { ...parts, failure };
 }

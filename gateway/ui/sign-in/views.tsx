@@ -2,86 +2,77 @@
 
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import type { Account } from './account.ts';
-import { type SignInActions, SignInForm } from './form.tsx';
+import { SignInForm } from './form.tsx';
 import type { SessionState } from './session.ts';
-
-interface SignInPageProps {
-  readonly root: string;
-  readonly actions: SignInActions;
-  readonly problem: string;
-  /** The last single sign-on failed. */
-  readonly wasRefused: boolean;
-}
+import type { SignIn } from './use-session.ts';
 
 /** Replaces every page, at that page's own address. */
-export function SignInPage({ root, actions, problem, wasRefused }: SignInPageProps) {
+export function SignInPage({ root, signIn }: { root: string; signIn: SignIn }) {
+  const { state, visit } = signIn.session;
+  const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
     document.title = 'Sign in · Proconsul';
-  }, []);
+    heading.current?.focus();
+  }, [state.kind]);
+  if (state.kind === 'loading')
+    return (
+      <main class="sign-in">
+        <p class="quiet loading" role="status">
+          {signIn.isRedeeming ? 'Waiting for the identity provider…' : 'Loading…'}
+        </p>
+      </main>
+    );
   return (
     <main class="sign-in">
-      <h1>
+      <h1 ref={heading} tabIndex={-1}>
         <img src={`${root}favicon.svg`} alt="" width="28" height="28" />
         Sign in to Proconsul
       </h1>
-      <SignInForm actions={actions} problem={problem} isSwitching={wasRefused} />
+      <SignInForm signIn={signIn}>
+        {state.kind === 'expired' && visit.hasUnsavedWork && (
+          <p>
+            {state.account.subject === ''
+              ? 'Signing in with another token discards the unsaved changes.'
+              : `Unsaved changes are kept for ${nameOf(state.account)}. Any other sign-in discards them.`}
+          </p>
+        )}
+      </SignInForm>
+      {state.kind === 'expired' && (
+        <button class="plain" type="button" onClick={signIn.signOut}>
+          Sign out
+        </button>
+      )}
     </main>
   );
 }
 
-interface AccountDialogProps extends Omit<SignInPageProps, 'root'> {
-  readonly state: SessionState;
-  readonly signOut: () => void;
-  readonly onClose: () => void;
-}
-
-/** Closes itself when the user or their token changes. */
-export function AccountDialog({ state, actions, problem, wasRefused, signOut, onClose }: AccountDialogProps) {
+export function AccountDialog({ signIn, onClose }: { signIn: SignIn; onClose: () => void }) {
+  const { state, visit } = signIn.session;
   const element = useRef<HTMLDialogElement>(null);
   const close = () => element.current?.close();
-  const opened = useRef(state);
   useLayoutEffect(() => element.current?.showModal(), []);
-  useLayoutEffect(() => {
-    if (state !== opened.current && state.kind === 'signed-in' && state.account !== undefined) close();
-  }, [state]);
   const account = 'account' in state ? state.account : undefined;
-  const title = {
-    loading: 'Sign in',
-    anonymous: 'Sign in',
-    expired: 'Your sign-in has expired',
-    'signed-in': 'Signed in',
-  };
   return (
     <dialog ref={element} class="account" aria-labelledby="account-title" onClose={onClose}>
-      <h2 id="account-title">{title[state.kind]}</h2>
-      {state.kind === 'expired' && (
-        <p>Sign in again to continue. The page and your unsaved changes are kept.</p>
-      )}
-      {state.kind === 'signed-in' && account !== undefined && (
+      <h2 id="account-title">{state.kind === 'signed-in' ? 'Signed in' : 'Sign in'}</h2>
+      {account !== undefined && (
         <p>
           <strong>{nameOf(account)}</strong>
           {account.endsMs !== undefined && `, until ${new Date(account.endsMs).toLocaleString()}`}
         </p>
       )}
       {state.kind === 'signed-in' && <p class="quiet">To change the account, sign in again.</p>}
-      <SignInForm
-        actions={actions}
-        problem={problem}
-        isSwitching={wasRefused || state.kind === 'signed-in'}
-      />
+      <SignInForm signIn={signIn} onSignedIn={close}>
+        {visit.hasUnsavedWork && (
+          <p class="note warning">You have unsaved changes. Changing the sign-in discards them.</p>
+        )}
+      </SignInForm>
       <div class="actions">
         <button type="button" onClick={close}>
           Close
         </button>
-        {'account' in state && (
-          <button
-            class="danger"
-            type="button"
-            onClick={() => {
-              close();
-              signOut();
-            }}
-          >
+        {state.kind === 'signed-in' && (
+          <button class="danger" type="button" onClick={signIn.signOut}>
             Sign out
           </button>
         )}
@@ -94,12 +85,7 @@ export function AccountButton({ state, open }: { state: SessionState; open: () =
   const label =
     state.kind === 'signed-in' ? (state.account ? nameOf(state.account) : 'Signed in') : 'Sign in';
   return (
-    <button
-      class={`who ${state.kind === 'expired' ? 'primary' : ''}`}
-      type="button"
-      title={label}
-      onClick={open}
-    >
+    <button class="who" type="button" title={label} onClick={open}>
       <span>{label}</span>
     </button>
   );

@@ -17,6 +17,7 @@ import { addressPath } from '../address.ts';
 import { AbsenceError, ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
 import type { Live } from '../live/live.ts';
 import { type Confirmation, type Scope, ScopeContext } from '../scope.ts';
+import { Visit } from '../visit.ts';
 
 interface Watch {
   readonly request: ApiRequest;
@@ -26,6 +27,9 @@ interface Watch {
 }
 
 export interface ShownPage {
+  readonly visit: Visit;
+  /** Navigates to another page of the same visit. */
+  show(page: ComponentChildren): Promise<void>;
   /** Delivers a response to the watches of this path. Undefined produces a 404. */
   respond(path: string, json: unknown, more?: Partial<ApiResponse>): Promise<void>;
   /** The parameters of the watches of this path. */
@@ -91,6 +95,8 @@ export async function showPage(
     });
 
   const shown: ShownPage = {
+    visit: new Visit('', (request) => scope.call(request)),
+    show: (next) => settled(() => render(<Wrapper key={{}}>{next}</Wrapper>, host)),
     respond: (path, json, more) =>
       change(path, ({ live, read, request }) => {
         const needed = json === undefined ? requirementOf(REQUIREMENTS, request) : undefined;
@@ -146,7 +152,7 @@ export async function showPage(
     href: (section, ...parts) => `/ui/${addressPath('dc1', section, ...parts)}`,
     go: (address) => journal.push(`go ${address}`),
     setTitle: () => undefined,
-    unsaved: new Map(),
+    visit: shown.visit,
     clock: simulatedEnv(1).clock,
     openTokenDialog: () => journal.push('token'),
     confirm: (requested) => {
@@ -155,13 +161,13 @@ export async function showPage(
     },
     announce: (text) => journal.push(text),
   };
-  function Wrapper() {
+  function Wrapper({ children }: { children: ComponentChildren }) {
     const [query, setQuery] = useState(() => new URLSearchParams(search));
     const narrow = (parameters: Readonly<Record<string, string>>) =>
       setQuery((before) => new URLSearchParams({ ...Object.fromEntries(before), ...parameters }));
-    return <ScopeContext.Provider value={{ ...scope, query, narrow }}>{page}</ScopeContext.Provider>;
+    return <ScopeContext.Provider value={{ ...scope, query, narrow }}>{children}</ScopeContext.Provider>;
   }
-  await settled(() => render(<Wrapper />, host));
+  await shown.show(page);
   return shown;
 }
 
