@@ -6,7 +6,7 @@ import { type AddressBlocks, addressOf } from '../http/caller.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
-import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
+import { type HeaderList, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
 import type { Route } from '../http/route.ts';
 import { queryValue, splitTarget, withQuery } from '../http/target.ts';
@@ -16,6 +16,7 @@ import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstr
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/call.ts';
 import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/in-front-of-consul.ts';
+import { unknownAgent } from './virtual-agent/messages.ts';
 import { durationOf, sendTimed } from './virtual-agent/timed-maintenance.ts';
 import { FLOATING, NODE_HEADER, routingOf } from './virtual-agent/virtual-agent.ts';
 
@@ -162,13 +163,10 @@ function routeAgentCall(
   const unreachable = poller.backend().kind === 'consul' ? namedAgentUnreachable(pool, name) : undefined;
   if (unreachable !== undefined) return Promise.resolve(unreachable);
   const node = pool.byName(name);
-  if (node?.isAlive === false && isPlainRemoval(request))
+  const mayHaveLeft = poller.backend().kind === 'proconsul' && !pool.excluded?.has(name.toLowerCase());
+  if ((node ? !node.isAlive : mayHaveLeft) && isPlainRemoval(request))
     return virtualAgent({ ...request, headers: [...request.headers, NODE_HEADER, name] });
-  if (node !== undefined) return sendTo(node, request);
-  const text = pool.excluded?.has(name.toLowerCase())
-    ? `Agent ${JSON.stringify(name)} is outside this gateway's pool (GATEWAY_NODES). Send the request to that agent.`
-    : `No agent named ${JSON.stringify(name)} is in the pool.`;
-  return Promise.resolve(textResponse(404, text));
+  return node ? sendTo(node, request) : Promise.resolve(unknownAgent(pool, name));
 }
 
 /** Only the agent can compare `cas`. */

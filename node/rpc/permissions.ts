@@ -4,6 +4,7 @@
  */
 
 import { permissionDenied, refused } from '../../shared/errors.ts';
+import { type ItemKind, itemKey } from '../../shared/model/final-removals.ts';
 import {
   type AclFilter,
   ANY_WRITE_PERMISSION,
@@ -247,15 +248,17 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogListDatacenters: { isOpen: true },
   catalogRegister: { needs: registrationPermissions },
   catalogDeregister: {
-    needs({ CheckID, Node, ServiceID }, facts) {
+    needs({ CheckID, IsFinal, Node, ServiceID }, facts) {
       const node = writingNode(Node, facts);
+      const departed = (kind: ItemKind, id: string) =>
+        IsFinal ? facts.departedService(Node, itemKey(kind, id)) : undefined;
       if (ServiceID) {
-        const name = facts.serviceName(Node, ServiceID);
+        const name = facts.serviceName(Node, ServiceID) ?? departed('service', ServiceID);
         if (name === undefined) return [{ ...node, refusal: refused(`Unknown service ID '${ServiceID}'`) }];
         return [{ ...writing('service', name), or: node }];
       }
       if (!CheckID) return [node];
-      const owner = facts.checkedService(Node, CheckID);
+      const owner = facts.checkedService(Node, CheckID) ?? departed('check', CheckID);
       if (owner === undefined) return [{ ...node, refusal: refused(`Unknown check ID '${CheckID}'`) }];
       return owner === '' ? [node] : [{ ...writing('service', owner), or: node }];
     },
@@ -280,7 +283,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogHolders: {
     filter: {
       by: ['node', 'service'],
-      keep({ Carrier, Instances, IsOtherCase, LeftBehind, Migration, Nodes, Services }, aclFilter) {
+      keep({ Carrier, Departed, Instances, IsOtherCase, LeftBehind, Migration, Nodes, Services }, aclFilter) {
         const seen = aclFilter.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
           return (
@@ -302,6 +305,11 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
           ...(LeftBehind && {
             LeftBehind: LeftBehind.filter(({ Node }) =>
               aclFilter.canRead('service', Services[Nodes.indexOf(Node)] ?? ''),
+            ),
+          }),
+          ...(Departed && {
+            Departed: Departed.filter(({ Node, Service }) =>
+              Service === '' ? aclFilter.canRead('node', Node) : aclFilter.canRead('service', Service),
             ),
           }),
           ...(Migration && { Migration }),

@@ -37,6 +37,8 @@ export interface PermissionContext {
   serviceName(node: string, id: string): string | undefined;
   /** The name of a check's service, '' for a node check, or undefined if the check is unknown. */
   checkedService(node: string, id: string): string | undefined;
+  /** The same for a service or check that the node's agent had when it left. */
+  departedService(node: string, item: string): string | undefined;
   /** The service names in a floating placement, including sidecars. Empty if the ID is unknown. */
   placedServices(id: string): readonly string[];
   floatingService(id: string): Service | undefined;

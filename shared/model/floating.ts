@@ -80,6 +80,14 @@ export const HeldInstance = struct('The instance that has an ID, or whose check 
 });
 export type HeldInstance = Static<typeof HeldInstance>;
 
+export const DepartedItem = struct('A service or check that an agent had when it left.', {
+  Node: text(),
+  Service: text('Empty for a node check.'),
+  ...HeldInstance.fields,
+  IsShared: bool('Another instance has had the ID since.'),
+});
+export type DepartedItem = Static<typeof DepartedItem>;
+
 export const Holders = struct('The nodes that have a service or check with a given ID.', {
   Nodes: listOf(text(), 'Names of the nodes that have the ID in the catalog.'),
   Services: listOf(text(), 'The service name on each node, in the same order. Empty for a node check.'),
@@ -97,6 +105,7 @@ export const Holders = struct('The nodes that have a service or check with a giv
       'Those of the nodes on which a finished migration has left the service behind.',
     ),
   ),
+  Departed: optional(listOf(DepartedItem)),
   Migration: optional(
     choice('For the service `consul`: the state of a migration.', 'none', 'running', 'finished'),
   ),

@@ -9,7 +9,7 @@ import { type PoolRequest, withWait } from '../../upstream/request.ts';
 import { agentEntry, internalRequest, isUnknownId, ownersIn } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import type { Context, IdCall } from './call.ts';
-import { holdersOf, type Location, locate, mayFloat } from './lookup.ts';
+import { departedOf, holdersOf, type Location, locate, mayFloat } from './lookup.ts';
 import * as messages from './messages.ts';
 import { type Outcome, outcomeOf, refusal, truthfully, withEffects } from './outcome.ts';
 import {
@@ -69,17 +69,26 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   return mayFloat(context, given).then((needsKey) => (needsKey ? context.withKey(run) : run)(request));
 }
 
-/** Deregisters what the named agent has, although that agent is dead. */
-export async function removeFromDeadAgent(
+/** Deregisters what the named agent has, although that agent is dead or has left. */
+export async function removeFromAbsentAgent(
   context: Context,
   given: IdCall,
-  node: PoolNode,
+  name: string,
 ): Promise<UpstreamResponse> {
-  const holders = holdersOf(await locate(context, given));
-  if (!holders.some((each) => each.node === node && each.role === 'owner'))
-    return context.sendTo(node, given.request);
+  const node = context.pool.byName(name);
+  const location = await locate(context, given);
+  const deadNodes = holdersOf(location).flatMap((each) =>
+    each.node === node && each.role === 'owner' ? node : [],
+  );
+  const departed = departedOf(location).filter((each) => each.name.toLowerCase() === name.toLowerCase());
+  if (deadNodes.length + departed.length === 0) {
+    if (node !== undefined) return context.sendTo(node, given.request);
+    return location.kind === 'unknown' && location.reason === 'unavailable'
+      ? messages.undetermined(given)
+      : messages.unknownAgent(context.pool, name);
+  }
   const request = withEffects(given.request);
-  const plan: Remove = { kind: 'remove', targets: [], deadNodes: [node], copies: [], warnings: [] };
+  const plan: Remove = { kind: 'remove', targets: [], deadNodes, copies: [], departed, warnings: [] };
   return truthfully(request, remove(context, { ...given, request }, plan));
 }
 
@@ -170,7 +179,7 @@ async function execute(context: Context, call: IdCall, plan: Plan, guess: Guess)
 async function remove(
   context: Context,
   call: IdCall,
-  { targets, deadNodes, copies, warnings }: Remove,
+  { targets, deadNodes, copies, departed, warnings }: Remove,
 ): Promise<Outcome> {
   const ofEarlierAttempts = call.request.effects?.isPartial ? [REMOVED] : [];
   const deliveries = await inParallel(targets, context.width, (target) => deliver(context, call, target));
@@ -183,7 +192,13 @@ async function remove(
 
   // Consul's agents would restore the entry, and a nameless agent's entry cannot be addressed.
   const isRecordable = context.poller.backend().kind !== 'consul';
-  const absent = [...deadNodes, ...missed.flatMap(({ node }) => (isRecordable && node.name ? node : []))];
+  // The level of an agent that has left is unknown. During an upgrade it may be that of any other.
+  const level = context.pool.nodes().reduce((low, node) => Math.min(low, node.level), FINAL_REMOVAL_LEVEL);
+  const absent: Pick<PoolNode, 'level' | 'name' | 'url'>[] = [
+    ...deadNodes,
+    ...missed.flatMap(({ node }) => (isRecordable && node.name ? node : [])),
+    ...departed.map(({ name }) => ({ name, level, url: '' })),
+  ];
   const finals = await removeFromCatalog(context, call, absent, [FINAL_HEADER, '1']);
   const removals = [...finals, ...(await removeFromCatalog(context, call, copies))];
   context.owners.delete(call);
@@ -191,7 +206,7 @@ async function remove(
   const rank = ({ status }: UpstreamResponse) => [200, 403, 404].indexOf(status);
   const response = [...responses, ...removals].reduce((a, b) => (rank(b) < rank(a) ? b : a));
   const cleared = absent.filter((_, i) => finals[i]?.status === 200);
-  const isFinal = (node: PoolNode) =>
+  const isFinal = (node: (typeof absent)[number]) =>
     node.level >= FINAL_REMOVAL_LEVEL &&
     headerOf(finals[absent.indexOf(node)]?.headers ?? [], FINAL_HEADER) === '1';
   if (response.status === 200)

@@ -1,11 +1,12 @@
 /**
- * Decides which of the copies that a migration has left behind a write removes. No agent would restore one, and its
- * instance may still be serving, so a copy stays unless the write can mean no other instance.
+ * Decides which copies outside the pool a write removes: those that a migration has left behind, and those of agents that
+ * have left. Such an instance may still be serving, so its copy stays unless the write can mean no other instance.
  */
 
 import type { IdCall } from './call.ts';
 import { goField } from './json-members.ts';
 import {
+  departedOf,
   holdersOf,
   type Instance,
   instanceOf,
@@ -35,9 +36,14 @@ export function replacedCopies({ body, id }: IdCall, location: Location): LeftCo
 export function removedCopies(location: Location, mayBeDone: boolean): readonly LeftCopy[] {
   const copies = leftCopiesOf(location);
   if (!isHeld(location)) return mayBeDone || hasOnlyRivalCopies(location) ? [] : copies;
-  return copies.filter((copy) =>
-    holdersOf(location).some(({ instance }) => instance && isSameInstance(instance, copy.instance)),
-  );
+  return ofHolders(location, copies);
+}
+
+/** The same for agents that have left. Without a holder, the ID must have been that agent's alone. */
+export function removedDeparted(location: Location, mayBeDone: boolean): readonly LeftCopy[] {
+  const departed = departedOf(location);
+  if (isHeld(location)) return ofHolders(location, departed);
+  return mayBeDone || leftCopiesOf(location).length > 0 ? [] : departed.filter(({ isShared }) => !isShared);
 }
 
 /** Whether no agent has the ID, and the copies are of different instances. */
@@ -45,6 +51,12 @@ export function hasOnlyRivalCopies(location: Location): boolean {
   const [first, ...others] = leftCopiesOf(location);
   if (first === undefined || isHeld(location)) return false;
   return others.some(({ instance }) => !isSameInstance(instance, first.instance));
+}
+
+function ofHolders(location: Location, copies: readonly LeftCopy[]): LeftCopy[] {
+  return copies.filter((copy) =>
+    holdersOf(location).some(({ instance }) => instance && isSameInstance(instance, copy.instance)),
+  );
 }
 
 function isHeld(location: Location): boolean {

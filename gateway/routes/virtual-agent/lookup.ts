@@ -24,14 +24,19 @@ import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts
 
 export type Location = Floating | Local | Absent | Unknown | Forbidden | OtherInstance;
 
-interface Held {
+/** Entries with the ID that no agent of the pool has. */
+interface Remains {
+  readonly leftBehind?: readonly LeftCopy[] | undefined;
+  readonly departed?: readonly Departed[] | undefined;
+}
+
+interface Held extends Remains {
   /** Those that the request is meant for: a floating service's agent, then the others by rendezvous hash. */
   readonly holders: readonly Holder[];
   /** Those that the caller has ruled out with `X-Proconsul-Assigned-Node`. */
   readonly namesakes: readonly Holder[];
   /** Agents that did not tell whether they have it too. */
   readonly unasked: readonly PoolNode[];
-  readonly leftBehind?: readonly LeftCopy[] | undefined;
 }
 
 /** The catalog's copy of an instance that a finished migration has left in Consul. No agent has it, and it may still be serving. */
@@ -40,6 +45,12 @@ export interface LeftCopy {
   readonly name: string;
   /** With its node's address, if it has none. */
   readonly instance: Instance;
+}
+
+/** What an agent had when it left, and would bring back. */
+export interface Departed extends LeftCopy {
+  /** Another instance has had the ID since. */
+  readonly isShared: boolean;
 }
 
 /** The servers report it as floating. No holder is `assigned` if its agent is outside the pool. */
@@ -76,13 +87,12 @@ export interface Instance extends HeldInstance {
 }
 
 /** No agent of the pool has the ID. */
-interface Absent {
+interface Absent extends Remains {
   readonly kind: 'absent';
   /** The catalog lists it on none, or each agent that could have it has said so. */
   readonly evidence: 'catalog' | 'agents';
   /** A live agent outside the pool that has it. */
   readonly outsider?: string | undefined;
-  readonly leftBehind?: readonly LeftCopy[] | undefined;
 }
 
 /** No holder was found, but there may be one. */
@@ -121,7 +131,7 @@ interface LookupOptions {
 }
 
 /** One source's result. */
-interface Findings extends Pick<Local, 'holders' | 'leftBehind' | 'unasked' | 'source'> {
+interface Findings extends Remains, Pick<Local, 'holders' | 'unasked' | 'source'> {
   readonly placement?: Pick<Floating, 'isOtherCase'> | undefined;
   /** What the source proves if it has found nothing. */
   readonly ifNone: Absent | Unknown;
@@ -145,6 +155,7 @@ const NOTHING = { holders: [], source: 'catalog', unasked: [] } as const;
 
 export async function locate(context: Context, call: IdCall, options: LookupOptions = {}): Promise<Location> {
   const {
+    departed,
     forbidden,
     holders: all,
     ifNone,
@@ -156,7 +167,8 @@ export async function locate(context: Context, call: IdCall, options: LookupOpti
   // Whether a registration may use the ID is for the agent to decide.
   if (forbidden !== undefined && call.action !== 'register') return forbidden;
   const holders = all.filter((holder) => isSelected(call, holder, placement !== undefined));
-  const held = { holders, namesakes: all.filter((holder) => !holders.includes(holder)), unasked, leftBehind };
+  const namesakes = all.filter((holder) => !holders.includes(holder));
+  const held = { holders, namesakes, unasked, leftBehind, departed };
   if (placement !== undefined) return { kind: 'floating', ...held, ...placement };
   if (holders.length > 0) return { kind: 'local', ...held, source };
   if (!all.some(({ state }) => state === 'usable')) return ifNone;
@@ -178,6 +190,10 @@ export function holdersOf(location: Location): readonly Holder[] {
 
 export function leftCopiesOf(location: Location): readonly LeftCopy[] {
   return ('leftBehind' in location && location.leftBehind) || [];
+}
+
+export function departedOf(location: Location): readonly Departed[] {
+  return ('departed' in location && location.departed) || [];
 }
 
 /** `X-Proconsul-Assigned-Node` selects the floating service's current agent, or the named one if no placement is known. */
@@ -297,19 +313,27 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
     call.kind === 'check' && !call.id.startsWith('service:') && names.some((name) => name !== carrier);
   const isHidden = isFiltered(response) && !mayBeNodeCheck && !services.some(Boolean);
   const outsider = names.find((name) => pool.excluded?.has(name.toLowerCase()));
-  const marked =
-    Array.isArray(body.LeftBehind) && assignedNodeOf(call.request) === undefined ? body.LeftBehind : [];
-  const copies = marked.filter(isRecord).flatMap(({ Node, Address }): LeftCopy | [] => {
+  const unlessSelecting = (list: unknown) =>
+    Array.isArray(list) && assignedNodeOf(call.request) === undefined ? list.filter(isRecord) : [];
+  const copies = unlessSelecting(body.LeftBehind).flatMap(({ Node, Address }): LeftCopy | [] => {
     const { instance, name = '', role } = described.find((each) => each.name === Node) ?? {};
     return instance && role === 'owner' ? { name, instance: { ...instance, Address: String(Address) } } : [];
   });
-  const leftBehind = copies.length > 0 ? copies : undefined;
+  const departed = unlessSelecting(body.Departed).map((entry) => ({
+    name: String(entry.Node),
+    instance: instanceOf(entry),
+    isShared: entry.IsShared === true,
+  }));
+  const remains = {
+    ...(copies.length > 0 && { leftBehind: copies }),
+    ...(departed.length > 0 && { departed }),
+  };
   return {
     ...NOTHING,
-    leftBehind,
+    ...remains,
     holders: ranked(call, holders),
     placement: carrier === undefined ? undefined : { isOtherCase: body.IsOtherCase === true },
-    ifNone: { kind: 'absent', evidence: 'catalog', outsider, leftBehind },
+    ifNone: { kind: 'absent', evidence: 'catalog', outsider, ...remains },
     forbidden: isHidden ? { kind: 'forbidden' } : undefined,
     listed: described.filter(({ role }) => role === 'owner' || role === 'assigned').length,
     isUnique: names.length === 1 && !isFiltered(response),

@@ -6,7 +6,7 @@ import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
 import { absenceText, type Backend } from '../../../shared/model/api/support.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
-import type { PoolNode } from '../../upstream/node-pool.ts';
+import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import type { Context, IdCall } from './call.ts';
 
@@ -83,6 +83,18 @@ export function removedInAbsence({ kind }: IdCall, names: string, isFinal: boole
     : `These agents are absent. They or the servers are older than 0.11.0, so deregister the ${kind} again when they return: ${names}`;
 }
 
+export function departedKept(departed: readonly { readonly name: string }[]): string {
+  const names = departed.map(({ name }) => name);
+  return `Agents that have left had this ID too. To deregister it there, name one in X-Proconsul-Node: ${listOf(names, names.length)}`;
+}
+
+export function unknownAgent({ excluded }: NodePool, name: string): UpstreamResponse {
+  const text = excluded?.has(name.toLowerCase())
+    ? `Agent ${JSON.stringify(name)} is outside this gateway's pool (GATEWAY_NODES). Send the request to that agent.`
+    : `No agent named ${JSON.stringify(name)} is in the pool.`;
+  return textResponse(404, text);
+}
+
 export function copiesKept(count: number): string {
   return `The migration from Consul left ${count} ${count === 1 ? 'copy' : 'copies'} with this ID behind, which this request has not removed. Run "proconsul doctor".`;
 }
@@ -99,7 +111,7 @@ export function secondInstance(name: string): string {
 export async function holderNames(
   context: Context,
   { request }: IdCall,
-  nodes: readonly PoolNode[],
+  nodes: readonly Pick<PoolNode, 'name' | 'url'>[],
 ): Promise<string> {
   if (context.poller.backend().kind === 'consul') return maskedNames(context, request, nodes);
   return listOf(
@@ -112,7 +124,7 @@ export async function holderNames(
 export async function maskedNames(
   { clock, tokens }: Context,
   request: PoolRequest,
-  nodes: readonly PoolNode[],
+  nodes: readonly Pick<PoolNode, 'name' | 'url'>[],
 ): Promise<string> {
   const named = nodes.slice(0, MAX_NAMED);
   const wanted = named.map(({ name }) => ({ Resource: 'node', Access: 'read', Segment: name }));

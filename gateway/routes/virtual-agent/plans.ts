@@ -17,7 +17,7 @@ import type { PoolBackend } from '../../upstream/backend.ts';
 import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { nameOf } from './agents.ts';
 import { type Action, type IdCall, placedIdOf } from './call.ts';
-import { removedCopies, replacedCopies } from './left-copies.ts';
+import { removedCopies, removedDeparted, replacedCopies } from './left-copies.ts';
 import {
   type Holder,
   holdersOf,
@@ -51,11 +51,13 @@ export interface Remove {
   readonly deadNodes: readonly PoolNode[];
   /** Removed from the catalog too. */
   readonly copies: readonly LeftCopy[];
+  /** Agents that have left, and drop the ID when they return. */
+  readonly departed: readonly LeftCopy[];
   readonly warnings: readonly string[];
 }
 
 /** Send to the first target that permits it. If that succeeds, remove the entries of dead nodes, because IDs are unique. */
-export interface Register extends Omit<Remove, 'kind'> {
+export interface Register extends Omit<Remove, 'kind' | 'departed'> {
   readonly kind: 'register';
   /** The target updates the floating service where it is, instead of taking it over from this agent. */
   readonly inPlaceOf: { readonly node: PoolNode | undefined } | undefined;
@@ -180,16 +182,19 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
 
   const deadNodes = deadNodesOf(location);
   const mayBeDone = view.mayBeReplay || call.request.effects?.isPartial === true;
-  const copies = outsidersOf(location).length > 0 ? [] : removedCopies(location, mayBeDone);
+  const isOutside = outsidersOf(location).length > 0;
+  const copies = isOutside ? [] : removedCopies(location, mayBeDone);
+  const departed = isOutside ? [] : removedDeparted(location, mayBeDone);
   warnings.push(...keptCopyWarnings(location, copies));
+  const plan = { kind: 'remove', deadNodes, copies, departed, warnings } as const;
   const targets = worthTrying(location).map(
     ({ node, role }): Target =>
       role === 'assigned'
         ? { node, ifSilent: 'retry', mayLag: call.kind === 'check' && mayLag(location) }
         : { node, ifSilent: role === 'owner' ? 'report' : 'wait', isLocal: isKnownNotToFloat(location) },
   );
-  if (targets.length + deadNodes.length + copies.length > 0 && !isUnserved(location))
-    return { kind: 'remove', targets, deadNodes, copies, warnings };
+  if (targets.length + deadNodes.length + copies.length + departed.length > 0 && !isUnserved(location))
+    return { ...plan, targets };
 
   // Another agent removes the floating service, or gives its own response for an unknown ID.
   const usual = chooseSubstitute(call, location, view);
@@ -197,7 +202,9 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
   const node = suspects.find((each) => each === usual) ?? suspects[0] ?? usual;
   if (node === undefined) return RETRY;
   if (view.backend.kind === 'consul' && mayBeOnUnlistedAgent(location)) warnings.push(messages.ONLY_LISTED);
-  return { kind: 'remove', targets: [{ node, ifSilent: 'retry' }, ...targets], deadNodes, copies, warnings };
+  if (location.kind === 'absent' && location.departed)
+    warnings.push(messages.departedKept(location.departed));
+  return { ...plan, targets: [{ node, ifSilent: 'retry' }, ...targets] };
 }
 
 /** Updates the ID where it is, and otherwise places it. */

@@ -14,8 +14,8 @@ import { registrationKeys } from '../../upstream/idempotency.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { type OwnedKind, type SendToAgent, sendingTo, unreachableAgents } from './agents.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
-import type { Call, Context } from './call.ts';
-import { drive, removeFromDeadAgent } from './driver.ts';
+import { assignedNodeOf, type Call, type Context } from './call.ts';
+import { drive, removeFromAbsentAgent } from './driver.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue } from './json-members.ts';
 import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
@@ -138,9 +138,8 @@ function strategiesOf(context: Context): Readonly<Record<Routing, Strategy>> {
     (call, id) => {
       const removal = { ...call, action: 'remove', kind, id } as const;
       const name = headerOf(call.request.headers, NODE_HEADER);
-      const named = name === undefined ? undefined : pool.byName(name);
-      return named
-        ? removeFromDeadAgent(context, removal, named)
+      return name !== undefined && assignedNodeOf(call.request) === undefined
+        ? removeFromAbsentAgent(context, removal, name)
         : drive(context, { ...removal, request: floating(call.request) });
     };
   return {

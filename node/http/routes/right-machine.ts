@@ -16,11 +16,10 @@ import {
 import { floatingMistakes, floatingRefusal } from '../../../shared/instances/mistakes.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { type HistoryQuery, MAX_HISTORY_SCAN } from '../../../shared/model/history.ts';
 import type { Mistake } from '../../../shared/model/instance-definition.ts';
 import type { ServicePatch } from '../../../shared/model/service-patch.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { catalogDefinitions, historyList } from '../../rpc/endpoints.ts';
+import { catalogDefinitions, catalogHolders } from '../../rpc/endpoints.ts';
 import { isServerMember, memberLevel, SCRIPTS_TAG } from '../../rpc/server-members.ts';
 import type { HttpRequest } from '../request.ts';
 import { agentOf } from './parts.ts';
@@ -139,26 +138,13 @@ function machinesOf(request: HttpRequest): Machine[] {
     .map(({ address, tags }) => ({ address, runsScripts: SCRIPTS_TAG in tags }));
 }
 
-/** The catalog drops the services of an agent that leaves, so only the history tells which they were. */
+/** Gossip forgets an agent that does not return. */
 async function mayHaveLeftWithAgent(request: HttpRequest, definition: ServiceDefinition): Promise<boolean> {
+  const { backend } = request.context.dependencies;
+  const query = { kind: 'service', id: idOf(definition) } as const;
+  const { Departed = [] } = (await backend.read(catalogHolders, query, leaderRead(request))).value;
   const members = agentOf(request).lanMembers();
-  const { meta, value } = await history(request, { service: definition.Name, kinds: ['service'] });
-  const last = value.find(({ ServiceID }) => ServiceID === idOf(definition));
-  // The token may not see the agent.
-  if (last === undefined) return meta.isFiltered === true && members.some(({ status }) => status === 'left');
-  const agent = members.find(({ name }) => name === last.Node);
-  if (last.Action !== 'deleted' || agent === undefined) return false;
-  const ofNode = await history(request, { node: agent.name, kinds: ['node'] });
-  return ofNode.value.some(({ Action, Index }) => Action === 'deleted' && Index === last.Index);
-}
-
-function history(request: HttpRequest, selection: Pick<HistoryQuery, 'kinds'> & Partial<HistoryQuery>) {
-  const all = { service: '', node: '', key: '', sinceMs: 0, untilMs: 0, limit: MAX_HISTORY_SCAN };
-  return request.context.dependencies.backend.read(
-    historyList,
-    { ...all, ...selection },
-    leaderRead(request),
-  );
+  return Departed.some(({ Node }) => members.some(({ name }) => name === Node));
 }
 
 async function storedFloating(request: HttpRequest, id: string): Promise<ServiceDefinition | undefined> {

@@ -3,6 +3,7 @@
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { PermissionContext } from '../../rpc/required-permissions.ts';
 import { changesNode } from '../../state/catalog/catalog-writes.ts';
+import { departureAt } from '../../state/catalog/departures.ts';
 import {
   floatingService,
   otherCheckOwner,
@@ -37,6 +38,7 @@ export function factsOf(tables: Tables, enableKeyListPolicy: boolean): Permissio
       // A check keeps the old name when its service is renamed.
       return check && (serviceName(node, check.ServiceID) ?? check.ServiceName);
     },
+    departedService: (node, item) => departureAt(tables, node, item)?.Service,
     assignedNode(id, generation) {
       const record = tables.floatingByService.get(nameKey(id));
       return record?.generation === generation ? record.node : undefined;

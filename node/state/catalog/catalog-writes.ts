@@ -4,6 +4,7 @@ import { ANY_KEY, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
 import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
 import { isOrchestrated } from '../../../shared/instances/unmanaged.ts';
 import type { DeregisterRequest, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
+import { FINAL_REMOVAL_LEVEL, itemKey } from '../../../shared/model/final-removals.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import {
@@ -42,6 +43,7 @@ import {
   removeCheck,
   SERF_HEALTH,
 } from './checks.ts';
+import { departuresFrom, recordDepartures, shareDepartures } from './departures.ts';
 import { admitRegistration, recordFinalRemoval } from './final-removals.ts';
 import {
   currentParts,
@@ -144,7 +146,10 @@ export function* deregister(change: Change, request: Omit<DeregisterRequest, 'Da
     if (isPlaced) yield* invalidateSessionsOfCheck(change, CLUSTER, request.CheckID);
   } else {
     if (keeps) requireNothingPlaced(tables, request.Node);
+    const isByLeader = (keeps || request.IsRequested === true) && clusterLevel(tables) >= FINAL_REMOVAL_LEVEL;
+    const departures = isByLeader ? departuresFrom(tables, nodeKey) : [];
     yield* deleteNode(change, nodeKey);
+    recordDepartures(change, departures);
   }
 }
 
@@ -347,6 +352,7 @@ export function* removeEntry(change: Change, nodeKey: string, serviceId: string)
     recordEndedFailure(change, check);
   }
   const { ID: ServiceID, Service } = instance.service;
+  shareDepartures(tables, itemKey('service', ServiceID));
   // An external monitor, such as consul-esm, removes failed instances with an ordinary request.
   const isMonitored = instance.checks.some(({ Definition }) => Definition.DeregisterCriticalServiceAfter);
   // HashiCorp's own integrations mark their instances this way.

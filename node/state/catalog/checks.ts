@@ -6,6 +6,7 @@
 import { withLeadingReason } from '../../../shared/health/output-summary.ts';
 import { isNewReason } from '../../../shared/health/reason-key.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { itemKey } from '../../../shared/model/final-removals.ts';
 import { explainsFailures, isMaintenanceCheck, isRunByAgent } from '../../../shared/model/instance-state.ts';
 import { maintenanceEndOf, TIMED_MAINTENANCE_LEVEL } from '../../../shared/model/timed-maintenance.ts';
 import type { Steps } from '../../lib/steps.ts';
@@ -29,6 +30,7 @@ import { topic } from '../topics.ts';
 import { captureCheck } from '../undo/capture.ts';
 import type { CheckRegistration } from './catalog-records.ts';
 import { checkRecord } from './catalog-records.ts';
+import { shareDepartures } from './departures.ts';
 import { raiseInstance } from './instance-changes.ts';
 import { replaceInstance, touchHealth } from './instances.ts';
 
@@ -187,6 +189,7 @@ export function* removeCheck(change: Change, nodeKey: string, existing: HealthCh
   const id = nameKey(existing.CheckID);
   tables.checks.delete(compoundKey(nodeKey, id));
   tables.nodesByCheckId.delete(compoundKey(id, nodeKey));
+  shareDepartures(tables, itemKey('check', existing.CheckID));
   raiseTable(tables, 'checks', index);
   if (existing.ServiceID === '') raiseTable(tables, 'services', index);
   yield* touchCheck(change, nodeKey, existing);

@@ -5,36 +5,46 @@ import type { DeregisterRequest, RegisterRequest } from '../../../shared/model/c
 import { DEREGISTERED, itemKey } from '../../../shared/model/final-removals.ts';
 import { type Change, Refusal } from '../change.ts';
 import { nameKey } from '../collections/byte-text.ts';
+import { raiseTable } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
+import { topic } from '../topics.ts';
+import { departureAt, forgetDeparture } from './departures.ts';
 
 /** In `indexes`. Entries are keyed by node ID, so they outlive the node's entry and do not affect a successor with its name. */
 const PREFIX = 'deregistered.';
 const MAX_REMOVALS = 10_000;
 
 export function recordFinalRemoval(
-  { index, tables }: Change,
+  { index, tables, watches }: Change,
   { CheckID, Node, ServiceID }: Pick<DeregisterRequest, 'CheckID' | 'Node' | 'ServiceID'>,
 ): void {
-  const nodeId = tables.nodes.get(nameKey(Node))?.node.ID;
-  if (!nodeId) return;
   const item = ServiceID ? itemKey('service', ServiceID) : itemKey('check', CheckID);
+  // A successor with the node's name ends the departure when it registers the item.
+  const nodeId = departureAt(tables, Node, item)?.nodeId ?? tables.nodes.get(nameKey(Node))?.node.ID;
+  if (!nodeId) return;
+  forgetDeparture(tables, Node, item);
+  // The holders of the ID have changed, even if the catalog does not.
+  raiseTable(tables, 'services', index);
+  watches.touch(topic.services);
   tables.indexes.set(entryOf(nodeId, item), index);
   const all = removalsIn(tables);
   if (all.length > MAX_REMOVALS) tables.indexes.delete(all.reduce((a, b) => (b.index < a.index ? b : a)).key);
 }
 
 /**
- * Forgets the removal of each item that is registered anew.
+ * Forgets the removal or departure of each item that is registered anew.
  *
  * @throws Refusal if the request only repeats the registration of a removed item
  */
 export function admitRegistration(tables: Tables, request: RegisterRequest): void {
-  const nodeId = request.ID || tables.nodes.get(nameKey(request.Node))?.node.ID;
-  if (!nodeId || !hasRemovals(tables, nodeId)) return;
-  const removed = [
+  const items = [
     ...(request.Service ? [itemKey('service', request.Service.ID)] : []),
     ...(request.Checks ?? []).map(({ CheckID }) => itemKey('check', CheckID)),
-  ].filter((item) => tables.indexes.get(entryOf(nodeId, item)) !== undefined);
+  ];
+  for (const item of items) forgetDeparture(tables, request.Node, item);
+  const nodeId = request.ID || tables.nodes.get(nameKey(request.Node))?.node.ID;
+  if (!nodeId || !hasRemovals(tables, nodeId)) return;
+  const removed = items.filter((item) => tables.indexes.get(entryOf(nodeId, item)) !== undefined);
   const repeated = removed.find((item) => request.Repeats?.includes(item));
   if (repeated !== undefined) throw new Refusal(DEREGISTERED + repeated);
   for (const item of removed) tables.indexes.delete(entryOf(nodeId, item));

@@ -7,6 +7,7 @@ import {
   type RegisterRequest,
   type Service,
 } from '../../../shared/model/catalog.ts';
+import { itemKey } from '../../../shared/model/final-removals.ts';
 import type {
   FloatingPart,
   FloatingPlace,
@@ -36,6 +37,7 @@ import { topic } from '../topics.ts';
 import { captureFloating } from '../undo/capture.ts';
 import { addRevision } from '../undo/revisions.ts';
 import { serviceRecord } from './catalog-records.ts';
+import { departuresOf } from './departures.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
@@ -254,6 +256,7 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     const copy = isLeft ? tables.nodes.get(node)?.node : undefined;
     return copy ? { Node: copy.Node, Address: instanceOn(node).Address || copy.Address } : [];
   });
+  const Departed = departuresOf(tables, itemKey(kind, id)).map(({ nodeId: _, ...item }) => item);
   const isAboutCluster = isService && id === 'consul';
   const value = {
     Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
@@ -262,6 +265,7 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     Carrier: carrier ?? null,
     ...(carrier !== undefined && isOtherCase && { IsOtherCase: true }),
     ...(LeftBehind.length > 0 && { LeftBehind }),
+    ...(Departed.length > 0 && { Departed }),
     ...(isAboutCluster && { Migration: migrationState(tables) }),
   };
   return resultFrom(

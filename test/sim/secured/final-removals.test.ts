@@ -6,13 +6,18 @@
 
 import { describe, expect, test } from 'vitest';
 import { headerOf } from '../../../gateway/http/message.ts';
-import { SecuredCluster } from './cluster.ts';
+import { NODES, SecuredCluster } from './cluster.ts';
 import { createTeams } from './teams.ts';
 
 const HOME = 'client1';
-const PEERS = ['server1', 'server2', 'server3', 'client2', 'gateway'];
 const Checks = ['one', 'two'].map((CheckID) => ({ CheckID, TTL: '1h', Status: 'passing' }));
 const WEB = { Name: 'a-web', Port: 80, Checks };
+
+const linksOf = (cluster, node) =>
+  [...NODES, 'gateway']
+    .filter((peer) => peer !== node)
+    .map((peer) => [cluster.ipOf(node), cluster.ipOf(peer)])
+    .flatMap((link) => [link, link.toReversed()]);
 
 /** Cuts the agent off until it counts as dead, runs `meanwhile`, and returns what remains after its return. */
 async function remaining(meanwhile, afterwards = async () => {}) {
@@ -22,10 +27,7 @@ async function remaining(meanwhile, afterwards = async () => {}) {
     const put = (path, call = {}) => cluster.call('PUT', path, { token, ...call });
     const register = (via, body = WEB) => cluster.ok('PUT', 'agent/service/register', { token, via, body });
     await register(HOME);
-    const links = PEERS.map((peer) => [cluster.ipOf(HOME), cluster.ipOf(peer)]).flatMap((link) => [
-      link,
-      link.toReversed(),
-    ]);
+    const links = linksOf(cluster, HOME);
     for (const link of links) cluster.links.cut(...link);
     await cluster.sleep(30_000);
     await meanwhile({ cluster, put, register });
@@ -128,3 +130,98 @@ test('an agent that only the gateway cannot reach drops its copy of a deregister
     expect(await cluster.ok('GET', 'catalog/service/web')).toEqual([]);
     expect(await cluster.ok('GET', 'agent/services', { via: HOME })).toEqual({});
   }));
+
+describe('while its agent has left', () => {
+  const AT = { Address: '192.0.2.1' };
+  const named = (node) => ({ headers: ['X-Proconsul-Node', node] });
+
+  /** Returns the agents that still have something after their return. `meanwhile` makes them leave. */
+  async function remainingAfterLeave(meanwhile) {
+    let result = {};
+    await SecuredCluster.run(async (cluster) => {
+      const teams = await createTeams(cluster);
+      const token = teams.a.SecretID;
+      const put = async (path, call = {}) => (await cluster.call('PUT', path, { token, ...call })).status;
+      const register = (via, body = WEB) => cluster.ok('PUT', 'agent/service/register', { token, via, body });
+      const links: string[][] = [];
+      // A simulated agent keeps its services only while it runs.
+      const leave = async (node) => {
+        await cluster.sleep(5000);
+        for (const link of linksOf(cluster, node)) links.push(link);
+        for (const link of links) cluster.links.cut(...link);
+        await cluster.sleep(30_000);
+        await cluster.ok('PUT', `agent/force-leave/${node}`, { via: 'server1' });
+        await cluster.eventually(async () =>
+          expect(await cluster.ok('GET', `catalog/node/${node}`)).toBeNull(),
+        );
+        await cluster.sleep(5000);
+      };
+      await meanwhile({ cluster, leave, put, register, teams });
+      for (const link of links) cluster.links.heal(...link);
+      await cluster.sleep(200_000);
+      const checks = await cluster.ok('GET', 'health/checks/a-web');
+      result = checks.map(({ CheckID, Node }) => `${Node} ${CheckID}`).sort();
+    });
+    return result;
+  }
+  const allOf = (node) => [`${node} one`, `${node} two`];
+
+  test('a service that nobody deregisters returns', async () => {
+    const result = await remainingAfterLeave(async ({ leave, put, register, teams }) => {
+      await register(HOME);
+      await leave(HOME);
+      expect(await put(DEREGISTER, { token: teams.b.SecretID })).not.toBe(200);
+      expect(await put('agent/service/deregister/other')).toBe(404);
+    });
+    expect(result).toEqual(allOf(HOME));
+  });
+
+  test('a deregistered service is dropped, also after a restore', async () => {
+    const result = await remainingAfterLeave(async ({ cluster, leave, put, register }) => {
+      await register(HOME);
+      await leave(HOME);
+      await cluster.restore(await cluster.save());
+      expect([await put(DEREGISTER), await put(DEREGISTER)]).toEqual([200, 404]);
+    });
+    expect(result).toEqual([]);
+  });
+
+  test('a deregistered check is dropped, and its service stays', async () => {
+    const result = await remainingAfterLeave(async ({ leave, put, register }) => {
+      await register(HOME);
+      await leave(HOME);
+      expect(await put('agent/check/deregister/one')).toBe(200);
+    });
+    expect(result).toEqual([`${HOME} two`]);
+  });
+
+  test('its copy of an instance that has registered again is dropped too', async () => {
+    const result = await remainingAfterLeave(async ({ leave, put, register }) => {
+      await register(HOME, { ...WEB, ...AT });
+      await leave(HOME);
+      await register('gateway', { ...WEB, ...AT });
+      expect(await put(DEREGISTER)).toBe(200);
+    });
+    expect(result).toEqual([]);
+  });
+
+  test("another host's repeated deregistration spares it", async () => {
+    const result = await remainingAfterLeave(async ({ leave, put, register }) => {
+      for (const node of [HOME, 'client2']) await register(node);
+      await leave(HOME);
+      expect([await put(DEREGISTER), await put(DEREGISTER)]).toEqual([200, 404]);
+    });
+    expect(result).toEqual(allOf(HOME));
+  });
+
+  test('of two such agents, the request has to name one', async () => {
+    const result = await remainingAfterLeave(async ({ leave, put, register }) => {
+      for (const node of [HOME, 'client2']) await register(node);
+      for (const node of [HOME, 'client2']) await leave(node);
+      const statuses = [{}, named('nobody'), named(HOME), {}];
+      for (const [i, call] of statuses.entries()) statuses[i] = await put(DEREGISTER, call);
+      expect(statuses).toEqual([404, 404, 200, 404]);
+    });
+    expect(result).toEqual(allOf('client2'));
+  });
+});

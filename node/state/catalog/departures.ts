@@ -1,0 +1,97 @@
+/** Remembers the services and checks of agents that have left. The catalog drops them, but an agent that returns brings them back. */
+
+import { type ItemKind, itemKey } from '../../../shared/model/final-removals.ts';
+import type { DepartedItem } from '../../../shared/model/floating.ts';
+import type { Change } from '../change.ts';
+import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
+import type { Tables } from '../tables.ts';
+
+/** In `indexes`, followed by the JSON of the item's key and its `Departure`. */
+const PREFIX = 'departed.';
+const MAX_DEPARTURES = 10_000;
+const MAX_ENTRY_LENGTH = 2048;
+/** Every write of the ID reads them all, and a whole fleet may use one ID. */
+const MAX_PER_ITEM = 16;
+
+export interface Departure extends DepartedItem {
+  readonly nodeId: string;
+}
+
+export type Departures = readonly (readonly [item: string, departure: Departure])[];
+
+/** The departed agents' items with this ID. */
+export function departuresOf(tables: Tables, item: string): Departure[] {
+  return entriesOf(tables, item).map(({ departure }) => departure);
+}
+
+export function departureAt(tables: Tables, node: string, item: string): Departure | undefined {
+  return departuresOf(tables, item).find(({ Node }) => nameKey(Node) === nameKey(node));
+}
+
+/** What the node's agent has of its own. Call it before the node is removed, and `recordDepartures` afterwards. */
+export function departuresFrom(tables: Tables, nodeKey: string): Departures {
+  const { ID: nodeId = '', Node = '' } = tables.nodes.get(nodeKey)?.node ?? {};
+  const found: Departures[number][] = [];
+  const add = (kind: ItemKind, id: string, serviceId: string): boolean => {
+    const instance = tables.instances.get(compoundKey(nodeKey, nameKey(serviceId)));
+    const { ID = '', Service = '', Address = '', Port = 0 } = instance?.service ?? {};
+    const departure = { nodeId, Node, ID, Service, Address, Port, IsShared: false };
+    const isLeaders = id === (kind === 'service' ? 'consul' : 'serfHealth');
+    const floats = nameKey(tables.floatingByService.get(nameKey(serviceId))?.node ?? '') === nodeKey;
+    if (!isLeaders && !floats) found.push([itemKey(kind, id), departure]);
+    return found.length < MAX_DEPARTURES;
+  };
+  if (nodeId === '') return found;
+  tables.instances.scan(keysUnder(nodeKey), ({ service }) => add('service', service.ID, service.ID));
+  tables.checks.scan(keysUnder(nodeKey), ({ CheckID, ServiceID }) => add('check', CheckID, ServiceID));
+  return found;
+}
+
+export function recordDepartures({ index, tables }: Change, departures: Departures): void {
+  for (const [item, departure] of departures) {
+    forgetDeparture(tables, departure.Node, item);
+    const others = entriesOf(tables, item).sort((a, b) => b.index - a.index);
+    for (const { key } of others.slice(MAX_PER_ITEM - 1)) tables.indexes.delete(key);
+    const key = keyOf(item, { ...departure, IsShared: others.length > 0 });
+    if (key.length <= MAX_ENTRY_LENGTH) tables.indexes.set(key, index);
+  }
+  const all: { key: string; index: number }[] = [];
+  if (departures.length > 0) tables.indexes.scanPrefix(PREFIX, (index, key) => void all.push({ key, index }));
+  if (all.length <= MAX_DEPARTURES) return;
+  for (const { key } of all.sort((a, b) => b.index - a.index).slice(MAX_DEPARTURES))
+    tables.indexes.delete(key);
+}
+
+export function forgetDeparture(tables: Tables, node: string, item: string): void {
+  for (const { departure, key } of entriesOf(tables, item))
+    if (nameKey(departure.Node) === nameKey(node)) tables.indexes.delete(key);
+}
+
+/** Notes that another item with this ID was removed. Its owner may repeat the deregistration, which must not hit a departed one. */
+export function shareDepartures(tables: Tables, item: string): void {
+  for (const { departure, index, key } of entriesOf(tables, item)) {
+    if (departure.IsShared) continue;
+    tables.indexes.delete(key);
+    tables.indexes.set(keyOf(item, { ...departure, IsShared: true }), index);
+  }
+}
+
+function entriesOf(
+  { indexes }: Tables,
+  item: string,
+): { key: string; index: number; departure: Departure }[] {
+  const prefix = prefixOf(item);
+  const found: ReturnType<typeof entriesOf> = [];
+  indexes.scanPrefix(prefix, (index, key) => {
+    found.push({ key, index, departure: JSON.parse(key.slice(prefix.length)) });
+  });
+  return found;
+}
+
+function keyOf(item: string, departure: Departure): string {
+  return [prefixOf(item), JSON.stringify(departure)].join('');
+}
+
+function prefixOf(item: string): string {
+  return PREFIX + JSON.stringify(item);
+}
