@@ -112,12 +112,7 @@ async function attempt(
 
   const follow = async (location: Location): Promise<Outcome> => {
     const plan = planFor(call, location, await viewOf(context, call, location, guess, state));
-    // Choosing among the holders would not turn a 404 into anything else.
-    const isMoot = plan.kind === 'refuse' && plan.response.status === 404;
-    const ambiguity = isMoot
-      ? undefined
-      : ((await guardSharedId(context, call, location)) ?? (await guardReplacement(context, call, location)));
-    return ambiguity ? refusal(ambiguity) : execute(context, current(), plan, guess);
+    return execute(context, current(), plan, guess);
   };
   if (call.action !== 'register') return follow(await lookUp(state.deadlineMs));
 
@@ -145,6 +140,8 @@ async function viewOf(
   const isReported = call.action === 'register' || call.action === 'remove' || call.action === 'change';
   const unasked = isReported && 'unasked' in location ? location.unasked : [];
   const unaskedNames = unasked.length === 0 ? '' : await messages.maskedNames(context, call.request, unasked);
+  const objection =
+    (await guardSharedId(context, call, location)) ?? (await guardReplacement(context, call, location));
   const nowMs = clock.monotonicMs();
   const usable = pool.nodes().filter((node) => canOwn(node, nowMs));
   return {
@@ -155,6 +152,7 @@ async function viewOf(
     known,
     mayBeReplay,
     unaskedNames,
+    objection,
   };
 }
 

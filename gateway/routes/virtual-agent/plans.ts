@@ -111,6 +111,8 @@ export interface View {
   readonly mayBeReplay: boolean;
   /** The agents that the lookup has missed, as the caller may see them. Empty if there are none to report. */
   readonly unaskedNames: string;
+  /** The refusal that follows from the holders' instances, such as for a write that could mean several. */
+  readonly objection: UpstreamResponse | undefined;
 }
 
 const PLANNERS: Readonly<Record<Action, typeof planFor>> = {
@@ -138,7 +140,9 @@ const PROCEEDING: Readonly<Record<Unknown['reason'], readonly Action[] | 'all'>>
 const RETRY: Retry = { kind: 'retry' };
 
 export function planFor(call: IdCall, location: Location, view: View): Plan {
-  const response = refusalOf(call, location, view);
+  // Choosing among the holders would not turn a 404 into anything else.
+  const objection = isNomadsOwn(call, location) ? undefined : view.objection;
+  const response = objection ?? refusalOf(call, location, view);
   return response ? { kind: 'refuse', response } : PLANNERS[call.action](call, location, view);
 }
 
@@ -170,8 +174,7 @@ function refusalOf(call: IdCall, location: Location, view: View): UpstreamRespon
 /** Removes the ID from every agent that has it, which also ends a placement, and from the catalog for dead agents. */
 function planRemoval(call: IdCall, location: Location, view: View): Plan {
   const warnings = warningsOf(location, view);
-  // Agents enforce this too, but not for the entries of dead nodes.
-  if (isNomadId(placedIdOf(call)) && isKnownNotToFloat(location))
+  if (isNomadsOwn(call, location))
     return {
       kind: 'refuse',
       response: textResponse(404, unknownNomadId(call.kind, call.id).message),
@@ -409,6 +412,11 @@ function mayLag(location: Location): boolean {
 function isKnownNotToFloat(location: Location): boolean {
   if (location.kind === 'absent') return location.evidence === 'catalog';
   return location.kind === 'local' && location.source === 'catalog';
+}
+
+/** Agents hide these from a gateway's deregistrations too, but not the entries of dead nodes. */
+function isNomadsOwn(call: IdCall, location: Location): boolean {
+  return call.action === 'remove' && isNomadId(placedIdOf(call)) && isKnownNotToFloat(location);
 }
 
 function mayBeOnUnlistedAgent(location: Location): boolean {
