@@ -13,7 +13,7 @@ export interface Machine {
 }
 
 /** Then every agent describes the same machine. */
-export function isOneMachine(machines: readonly Machine[]): boolean {
+export function isOneMachine(machines: readonly Pick<Machine, 'address'>[]): boolean {
   const [first] = machines;
   return (
     machines.every(({ address }) => address === first?.address) ||

@@ -32,6 +32,8 @@ export interface IdCall extends Call {
   readonly id: string;
   /** The parsed body of a service's registration. */
   readonly body?: unknown;
+  /** The parsed body of a check that is added to the service. */
+  readonly addedCheck?: unknown;
   /** It may be sent again without an idempotency key, after an attempt whose outcome is unknown. */
   readonly isRepeatable?: boolean;
 }

@@ -27,6 +27,7 @@ import { guardReplacement } from './replacement.ts';
 import { type RetryState, retrying } from './retry.ts';
 import { type Guess, tryShortcut } from './shortcuts.ts';
 import { withRemainingDuration } from './timed-maintenance.ts';
+import { guardMachine } from './wrong-machine.ts';
 
 /** A target's response, or for an agent-local instance the lack of one. */
 type Delivery = Responded | Missed;
@@ -141,7 +142,9 @@ async function viewOf(
   const unasked = isReported && 'unasked' in location ? location.unasked : [];
   const unaskedNames = unasked.length === 0 ? '' : await messages.maskedNames(context, call.request, unasked);
   const objection =
-    (await guardSharedId(context, call, location)) ?? (await guardReplacement(context, call, location));
+    (await guardSharedId(context, call, location)) ??
+    (await guardReplacement(context, call, location)) ??
+    (await guardMachine(context, call, location));
   const nowMs = clock.monotonicMs();
   const usable = pool.nodes().filter((node) => canOwn(node, nowMs));
   return {

@@ -210,6 +210,58 @@ describe("a service that refers to its agent's machine", () => {
     expect((await at('later', ADDRESSES.c2)).status).toBe(503);
   });
 
+  test('with such a check on its sidecar goes to the agent at its address', async () => {
+    await advertise(ADDRESSES);
+    const Connect = { SidecarService: { Check: { TCP: 'localhost:21000', Interval: '5s' } } };
+    for (const [ID, Address] of Object.entries(ADDRESSES)) {
+      await register({ ID, Name: 'web', Address, Connect });
+      expect([...pool.node(ID).services.keys()]).toEqual([ID]);
+    }
+  });
+
+  describe('is refused as an update, unless the instance has that mistake already', () => {
+    const [ID, Name, Address] = ['web-1', 'web', '10.0.0.5'];
+    const Check = { HTTP: 'http://localhost/', Interval: '5s' };
+    // The outputs are those of Consul 1.16.4.
+    const REMOTE = 'HTTP GET http://10.0.0.5/: 200 OK Output: ok';
+    const LOCAL = 'HTTP GET http://localhost/: 200 OK Output: 10.0.0.5';
+    const store = async (storedAddress: string, Output: string) => {
+      await advertise(ADDRESSES);
+      pool.node('c1').services.set(ID, { ID, Service: Name, Port: 80, Address: storedAddress });
+      const check = { Node: 'c1', CheckID: 'c', ServiceID: ID, Status: 'passing', Type: 'http', Output };
+      pool.node('c1').checks.set('c', check);
+    };
+
+    test.each([
+      [Address, REMOTE, { Port: 80 }, 400],
+      [Address, REMOTE, { Address, Check }, 400],
+      [Address, REMOTE, { Address, Connect: { SidecarService: { Check } } }, 400],
+      [Address, LOCAL, { Address, Check: { Args: ['true'] } }, 400],
+      [ADDRESSES.c1, LOCAL, { Address, Check }, 400],
+      [Address, LOCAL, { Address, Check }, 200],
+      [Address, '', { Address, Check }, 200],
+      [Address, REMOTE, { Address: ADDRESSES.c1, Check }, 200],
+      [Address, REMOTE, { Address, Check: { Args: ['ping', Address] } }, 200],
+      ['', REMOTE, { Port: 80, Check }, 200],
+    ])('at %j with the output %j: %j gets %d', async (stored, output, fields, status) => {
+      await store(stored, output);
+      expect((await register({ ID, Name, ...fields })).status).toBe(status);
+      expect(writes()).toHaveLength(status === 200 ? 1 : 0);
+    });
+
+    test('and as an added check, unless the request names the agent', async () => {
+      await store(Address, REMOTE);
+      const add = (check, headers) =>
+        put('agent/check/register', { Name: 'x', ServiceID: ID, ...check }, headers);
+      expect(await add(Check)).toMatchObject({
+        status: 400,
+        text: expect.stringContaining('X-Proconsul-Node'),
+      });
+      expect((await add({ Args: ['ping', Address] })).status).toBe(200);
+      expect((await add(Check, { 'X-Proconsul-Node': 'c1' })).status).toBe(200);
+    });
+  });
+
   test.each([
     { s1: '127.0.0.1', c1: '127.0.0.2', c2: '127.0.0.3' },
     { s1: '10.0.0.1', c1: '10.0.0.1', c2: '10.0.0.1' },

@@ -28,7 +28,7 @@ import {
 } from './lookup.ts';
 import * as messages from './messages.ts';
 import type { Owner } from './owner-cache.ts';
-import { outlineOf } from './registration-body.ts';
+import { outlineOf, partsOf } from './registration-body.ts';
 
 export type Plan = Refuse | Retry | Remove | Register | Send | Relay;
 
@@ -243,7 +243,6 @@ function wrongMachineRefusal(
 ): UpstreamResponse | undefined {
   if (call.body === undefined || location.kind === 'floating') return undefined;
   const definition = outlineOf(call.body);
-  const { Address = '' } = definition;
   // A Consul agent reports by itself that it runs no scripts.
   const machines = view.agents.flatMap(({ address }) =>
     address === '' ? [] : { address, runsScripts: true },
@@ -257,9 +256,12 @@ function wrongMachineRefusal(
     return view.unaskedNames === ''
       ? textResponse(400, `${floatingRefusal(mistakes)} Only the agents in GATEWAY_NODES count.`)
       : messages.undecided(call, view.unaskedNames, false);
-  const needsHome =
-    !isOneMachine(machines) && checksOf(definition).some((check) => examinesOwnMachine(check, Address));
-  return needsHome && chosen.address !== machineAt(Address) ? messages.agentUnavailable(call) : undefined;
+  const isAway = partsOf(call.body).some(
+    ({ Address, ...part }) =>
+      chosen.address !== machineAt(Address) &&
+      checksOf(part).some((check) => examinesOwnMachine(check, Address)),
+  );
+  return isAway && !isOneMachine(machines) ? messages.agentUnavailable(call) : undefined;
 }
 
 /** Any agent can patch a floating service, which does not move. */
@@ -336,9 +338,9 @@ export function chooseOwner(
 /** The agents on the machine that the service's checks examine. The leader would move it there. */
 function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode[] {
   if (body === undefined) return [];
-  const definition = outlineOf(body);
-  const { Address = '' } = definition;
-  const checks = checksOf(definition);
+  const parts = partsOf(body);
+  const Address = parts[0]?.Address ?? '';
+  const checks = parts.filter((part) => part.Address === Address).flatMap(checksOf);
   const isBound = (check: CheckDefinition) =>
     isLocalAddress(Address) ? isMachineCheck(check) : examinesOwnMachine(check, Address);
   if (!checks.some(isBound)) return [];

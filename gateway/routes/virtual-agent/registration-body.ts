@@ -28,12 +28,20 @@ export function outlineOf(body: unknown): ServiceDefinition {
   };
 }
 
+/** The outlines of the service and of its sidecar, which has the service's address by default. */
+export function partsOf(body: unknown): (ServiceDefinition & { readonly Address: string })[] {
+  const own = ownOutline(body);
+  const sidecar = sidecarIn(body);
+  if (!isRecord(sidecar)) return [own];
+  return [own, { ...ownOutline(sidecar), Address: fieldOf(sidecar, 'Address') || own.Address }];
+}
+
 function sidecarIn(body: unknown): unknown {
   const connect = goField(body, 'Connect');
   return goField(connect, 'SidecarService') ?? goField(connect, 'sidecar_service');
 }
 
-function ownOutline(body: unknown): Omit<ServiceDefinition, 'Connect'> {
+function ownOutline(body: unknown): Omit<ServiceDefinition, 'Connect'> & { readonly Address: string } {
   return {
     Name: fieldOf(body, 'Name'),
     Address: fieldOf(body, 'Address'),
@@ -54,7 +62,7 @@ const CHECK_FIELDS = new Map(
 );
 
 /** Omits the fields that are invalid or need conversion, such as durations. */
-function checkOutline(check: unknown): CheckDefinition {
+export function checkOutline(check: unknown): CheckDefinition {
   const fields = Object.entries(isRecord(check) ? check : {}).flatMap(([key, value]) => {
     const field = CHECK_FIELDS.get(key.toLowerCase());
     return field && value && validationError(field.schema, value) === undefined ? [[field.name, value]] : [];

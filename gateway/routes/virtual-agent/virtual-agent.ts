@@ -213,7 +213,14 @@ async function registerCheck(context: Context, given: Call): Promise<UpstreamRes
   return claimCheckIds(context, call, id === '' ? [] : [{ id, serviceId }], (request) =>
     serviceId === ''
       ? drive(context, { ...call, action: 'register', kind: 'check', id, request })
-      : drive(context, { ...call, action: 'change', kind: 'service', id: serviceId, request }),
+      : drive(context, {
+          ...call,
+          action: 'change',
+          kind: 'service',
+          id: serviceId,
+          request,
+          addedCheck: body,
+        }),
   );
 }
 

@@ -32,7 +32,14 @@ export async function newMistakes(request: HttpRequest, definition: ServiceDefin
   const machines = machinesOf(request);
   const mistakes = floatingMistakes(definition, machines);
   if (mistakes.length === 0) return [];
-  return without(mistakes, await storedFloating(request, idOf(definition)), machines);
+  const stored = await storedFloating(request, idOf(definition));
+  // A stored sidecar's mistake does not excuse one of its service.
+  const own = without(
+    floatingMistakes(withoutSidecar(definition), machines),
+    stored && withoutSidecar(stored),
+    machines,
+  );
+  return own.length > 0 ? own : without(mistakes, stored, machines);
 }
 
 /** 400, or 503 if the registration may be an update of a restarting agent's own service, which is valid once that agent is back. */
@@ -109,6 +116,10 @@ function staysBehind(check: CheckDefinition, from: Endpoint, to: Endpoint, own: 
   if (probesLocalhost(check) && portOf(target) === from.Port && to.Port && to.Port !== from.Port) return true;
   const resolved = ({ Address, Port }: Endpoint) => ({ Address: Address || own, Port });
   return movedCheck(check, resolved(from), resolved(to)) !== undefined;
+}
+
+function withoutSidecar({ Connect: _, ...own }: ServiceDefinition): ServiceDefinition {
+  return own;
 }
 
 function without(

@@ -94,6 +94,14 @@ test("an agent's own service can be retried while that agent has left", () =>
     );
   }));
 
+test("a restored sidecar's mistake does not excuse one of its service", () =>
+  run(async ({ register }) => {
+    const stored = { Address: ELSEWHERE, Connect: { SidecarService: { Check } } };
+    const call = { token: MANAGEMENT };
+    expect([await register(stored, '?restored', call), await register(stored, '', call)]).toEqual([200, 200]);
+    expect(await register({ ...stored, Check }, '', call)).toBe(400);
+  }));
+
 test('a restored service keeps running, and can be registered again and edited, but gains no other mistake', () =>
   run(async ({ patch, reaches, register }) => {
     const stored = { Address: ELSEWHERE, Check };
