@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { parseRules, repeatedAttributes } from './rules.ts';
+import { ruleWarnings } from '../../shared/model/acl-rules.ts';
+import { parseRules } from './rules.ts';
 
 const WEB = { resource: 'service', name: 'web', isPrefix: false, level: 'write' };
 const ALL_KEYS = { resource: 'key', name: '', isPrefix: true, level: 'list' };
@@ -56,9 +57,10 @@ test.each([
 });
 
 test('finds repeated attributes, but not repeated blocks', () => {
-  expect(
-    repeatedAttributes('acl = "deny" acl = "write" key "a" { policy = "deny" policy = "write" }'),
-  ).toEqual(['acl', 'policy']);
-  expect(repeatedAttributes('key "a" { policy = "deny" } key "b" { policy = "write" }')).toEqual([]);
-  expect(repeatedAttributes('{"acl": "read"}')).toEqual([]);
+  expect(ruleWarnings('acl = "deny" acl = "write" key "a" { policy = "deny" policy = "write" }')).toEqual([
+    '"acl" is set more than once, so only its last value applies.',
+    '"policy" is set more than once, so only its last value applies.',
+  ]);
+  expect(ruleWarnings('key "a" { policy = "deny" } key "b" { policy = "write" }')).toEqual([]);
+  expect(ruleWarnings('{"acl": "read"}')).toEqual([]);
 });

@@ -1,17 +1,18 @@
 /** Parses policy rules from HCL or JSON. */
 
 import { messageOf, refused } from '../../shared/errors.ts';
-import { HclError, parseHcl, parseHclWithOffsets } from '../../shared/formats/hcl.ts';
+import { HclError, parseHcl } from '../../shared/formats/hcl.ts';
 import type { Tree, TreeValue } from '../../shared/formats/tree.ts';
+import { isRuleKey, NAMED_RESOURCES, SINGLE_RESOURCES } from '../../shared/model/acl-rules.ts';
 
 /** Each access level includes the preceding ones. Only keys distinguish `list` from `read`. */
 export type Access = 'read' | 'list' | 'write';
 export type Level = Access | 'deny';
 
-/** Unnamed resources, which have at most one rule each. */
-const SINGLE = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const;
-/** Resources matched by name or prefix, with the Go struct layout that Consul prints for an invalid rule. */
-const NAMED = {
+type Named = (typeof NAMED_RESOURCES)[number];
+
+/** The Go struct layout that Consul prints for an invalid rule. */
+const GO_STRUCTS: Readonly<Record<Named, string>> = {
   agent: 'Agent Node',
   event: 'Event Event',
   key: 'Key Prefix +',
@@ -19,15 +20,15 @@ const NAMED = {
   query: 'PreparedQuery Prefix',
   service: 'Service Name +',
   session: 'Session Node',
-} as const;
+};
 
 /** The resources that a rule can name. */
-export const RULE_RESOURCES: readonly string[] = [...Object.keys(NAMED), ...SINGLE];
+export const RULE_RESOURCES: readonly string[] = [...NAMED_RESOURCES, ...SINGLE_RESOURCES];
 
 /**
  * `intention` governs a service's intentions and is set by the `intentions` attribute of its service rule.
  */
-export type Resource = (typeof SINGLE)[number] | keyof typeof NAMED | 'intention';
+export type Resource = (typeof SINGLE_RESOURCES)[number] | Named | 'intention';
 
 export interface Rule {
   readonly resource: Resource;
@@ -53,36 +54,23 @@ export function parseRules(text: string): readonly Rule[] {
     throw refused(`${FAILED}more than ${MAX_BLOCKS} rules`);
   return Object.entries(treeOf(text)).flatMap(([key, value]): readonly Rule[] => {
     const word = key.toLowerCase();
-    const single = SINGLE.find((each) => each === word);
+    const single = SINGLE_RESOURCES.find((each) => each === word);
     if (single !== undefined) return singleRule(single, value);
     const resource = word.replace(/_prefix$/, '');
     return isNamed(resource) ? namedRules(resource, word, value) : [];
   });
 }
 
-/** The top-level keys that `parseRules` ignores. @throws ConsulError if the text is neither HCL nor JSON */
-export function unknownResources(text: string): readonly string[] {
-  return Object.keys(treeOf(text)).filter((key) => {
-    const word = key.toLowerCase();
-    return !SINGLE.some((each) => each === word) && !isNamed(word.replace(/_prefix$/, ''));
-  });
-}
-
-/** The first unknown resource with a `deny` rule, which would deny nothing. @throws ConsulError like `unknownResources` */
+/** The first unknown resource with a `deny` rule, which would deny nothing. @throws ConsulError if the text is neither HCL nor JSON */
 export function ignoredDenial(text: string): string | undefined {
   const tree = treeOf(text);
   // Later releases of Consul have workload identities. Without any, nothing is left to deny.
-  return unknownResources(text).find(
-    (key) => !/^identity(?:_prefix)?$/i.test(key) && /"deny"(?!:)/i.test(JSON.stringify(tree[key])),
+  return Object.keys(tree).find(
+    (key) =>
+      !isRuleKey(key) &&
+      !/^identity(?:_prefix)?$/i.test(key) &&
+      /"deny"(?!:)/i.test(JSON.stringify(tree[key])),
   );
-}
-
-/** The attributes that valid HCL rules set more than once in a block. Only the last value applies. */
-export function repeatedAttributes(text: string): readonly string[] {
-  const names = new Set<string>();
-  if (!text.trimStart().startsWith('{'))
-    parseHclWithOffsets(text, { readNumber: Number, onRepeated: (name) => void names.add(name) });
-  return [...names];
 }
 
 function treeOf(text: string): Tree {
@@ -105,7 +93,7 @@ function singleRule(resource: Resource, value: TreeValue): readonly Rule[] {
 }
 
 /** @param word the resource name, optionally followed by `_prefix` */
-function namedRules(resource: keyof typeof NAMED, word: string, value: TreeValue): readonly Rule[] {
+function namedRules(resource: Named, word: string, value: TreeValue): readonly Rule[] {
   const isPrefix = word !== resource;
   const unnamed = () => refused(`${FAILED}${word} takes a name and a block: ${word} "…" { policy = "read" }`);
   const bodies = blocksOf(value, unnamed).flatMap((named) =>
@@ -152,16 +140,16 @@ export function isResource(word: string): word is Resource {
 }
 
 export function isSingle(resource: Resource): boolean {
-  return SINGLE.some((each) => each === resource);
+  return SINGLE_RESOURCES.some((each) => each === resource);
 }
 
-function isNamed(word: string): word is keyof typeof NAMED {
-  return Object.hasOwn(NAMED, word);
+function isNamed(word: string): word is Named {
+  return NAMED_RESOURCES.some((each) => each === word);
 }
 
 /** Formats a rule as Go prints Consul's rule struct. */
-function shownRule(resource: keyof typeof NAMED, name: string, policy: string, intentions: string): string {
-  const [type, key, hasMore] = NAMED[resource].split(' ');
+function shownRule(resource: Named, name: string, policy: string, intentions: string): string {
+  const [type, key, hasMore] = GO_STRUCTS[resource].split(' ');
   const fields = [`${key}:${JSON.stringify(name)}`, `Policy:${JSON.stringify(policy)}`];
   if (resource === 'service') fields.push(`Intentions:${JSON.stringify(intentions)}`);
   if (hasMore !== undefined) fields.push('EnterpriseRule:acl.EnterpriseRule{}');

@@ -1,8 +1,8 @@
 /** `acl policy`: named sets of rules. */
 
-import { ConsulError, withErrorPrefix } from '../../../../shared/errors.ts';
+import { withErrorPrefix } from '../../../../shared/errors.ts';
 import { isJsonObject, withoutComments } from '../../../../shared/formats/json-file.ts';
-import { repeatedAttributes, unknownResources } from '../../../acl/rules.ts';
+import { ruleWarnings } from '../../../../shared/model/acl-rules.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, list, text, UsageError } from '../../command.ts';
@@ -167,19 +167,6 @@ async function readRules(argument: string, io: CliIo): Promise<string> {
   const isJson = isJsonObject(rules);
   if (isJson) parseJsonArgument(rules, argument);
   const stored = isJson ? withoutComments(rules) : rules;
-  warnOfIgnoredRules(stored, io);
+  for (const warning of ruleWarnings(stored)) io.err(`Warning: ${warning}\n`);
   return stored;
-}
-
-/** Servers ignore such rules, as Consul's do, unless they are a `deny`, which they refuse. */
-function warnOfIgnoredRules(rules: string, io: CliIo): void {
-  try {
-    for (const key of unknownResources(rules))
-      io.err(`Warning: ${JSON.stringify(key)} is not an ACL resource, so its rules have no effect.\n`);
-    for (const name of repeatedAttributes(rules))
-      io.err(`Warning: ${JSON.stringify(name)} is set more than once, so only its last value applies.\n`);
-  } catch (error) {
-    // The server reports syntax errors.
-    if (!(error instanceof ConsulError)) throw error;
-  }
 }
