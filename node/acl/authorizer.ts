@@ -17,6 +17,8 @@ export interface Policy {
 export interface MergedRule extends Rule {
   /** Names of the policies that set its level. */
   readonly policies: readonly string[];
+  /** The service rule behind an intentions rule that no policy states. */
+  readonly impliedBy?: MergedRule;
 }
 
 export interface Authorizer {
@@ -198,6 +200,7 @@ function withIntentions(rules: readonly MergedRule[]): readonly MergedRule[] {
       (rule): MergedRule => ({
         ...rule,
         resource: 'intention',
+        impliedBy: rule,
         level: rule.level === 'deny' ? 'deny' : 'read',
       }),
     )

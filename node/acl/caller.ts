@@ -87,7 +87,7 @@ export function authorizationError(
 }
 
 /** The permission for `db`, if a broad rule grants `DB` only because its exception is spelled in lower case. */
-function evadedPermission(caller: Caller, permission: AclPermission): AclPermission | undefined {
+export function evadedPermission(caller: Caller, permission: AclPermission): AclPermission | undefined {
   const { ignoresCase, name, resource } = permission;
   if (!ignoresCase || name === name.toLowerCase()) return undefined;
   const lower = writing(resource, name.toLowerCase());

@@ -26,7 +26,7 @@ test.each([
   ['service write web', 'service "web" { policy = "read" }', 'service "web" { policy = "write" }'],
   [
     'intention write web',
-    'service "web" { policy = "read" intentions = "read" }',
+    'service "web" { policy = "read" }',
     'service "web" { policy = "read" intentions = "write" }',
   ],
   ['node read n1', 'node "n1" { policy = "deny" }', '-'],

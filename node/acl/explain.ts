@@ -2,8 +2,33 @@
 
 import { badRequest } from '../../shared/errors.ts';
 import type { AuthorizationExplanation, AuthorizationRequest } from '../../shared/model/acl.ts';
-import { type AclPermission, type Caller, has } from './caller.ts';
+import type { DefaultPolicy } from './authorizer.ts';
+import { type AclPermission, type Caller, evadedPermission, has } from './caller.ts';
 import { isResource, isSingle, type Rule } from './rules.ts';
+
+/** The part of a datacenter's configuration that affects its decisions. */
+export interface AclSettings {
+  readonly defaultPolicy: DefaultPolicy;
+  readonly enableKeyListPolicy: boolean;
+  readonly storesTokens: boolean;
+}
+
+export function aclSettingsOf({
+  acl,
+  datacenter,
+  primaryDatacenter,
+}: {
+  readonly acl: Omit<AclSettings, 'storesTokens'> & { readonly enableTokenReplication: boolean };
+  readonly datacenter: string;
+  readonly primaryDatacenter: string;
+}): AclSettings {
+  const { defaultPolicy, enableKeyListPolicy, enableTokenReplication } = acl;
+  return {
+    defaultPolicy,
+    enableKeyListPolicy,
+    storesTokens: enableTokenReplication || datacenter === primaryDatacenter,
+  };
+}
 
 /** @throws ConsulError 400 with Consul's message */
 export function parsePermission({
@@ -19,19 +44,22 @@ export function parsePermission({
   throw badRequest(`Invalid access level for ${resource} resource: ${Access}`);
 }
 
-export function explainPermission(
-  caller: Caller,
-  permission: AclPermission,
-): Pick<AuthorizationExplanation, 'Allow' | 'Missing' | 'Policies' | 'Rule'> {
+export type Explanation = Pick<AuthorizationExplanation, 'Allow' | 'Missing' | 'Note' | 'Policies' | 'Rule'>;
+
+export function explainPermission(caller: Caller, asked: AclPermission): Explanation {
+  const evaded = has(caller, asked) ? evadedPermission(caller, asked) : undefined;
+  const permission = evaded ?? asked;
   const { access, name, resource } = permission;
   const Allow = has(caller, permission);
   const { authorizer } = caller;
-  const rule = access === 'tree' ? authorizer.ruleForTree(name) : authorizer.ruleFor(resource, name);
+  const deciding = access === 'tree' ? authorizer.ruleForTree(name) : authorizer.ruleFor(resource, name);
+  const rule = deciding?.impliedBy ?? deciding;
   return {
     Allow,
     Rule: rule === undefined ? '' : ruleText(rule),
     Policies: [...(rule?.policies ?? [])],
     Missing: Allow ? '' : missingRule(permission, rule),
+    ...(evaded && { Note: `Lookups ignore case, so the narrower rule for ${JSON.stringify(name)} applies.` }),
   };
 }
 
@@ -49,14 +77,14 @@ function missingRule({ access, name, resource }: AclPermission, deciding: Rule |
     deciding.resource === wanted.resource &&
     deciding.name === wanted.name &&
     deciding.isPrefix === wanted.isPrefix;
-  return isOverridden ? '' : ruleText(wanted);
+  // A service rule is invalid without `policy`.
+  return isOverridden ? '' : ruleText(wanted, 'policy = "read" ');
 }
 
-function ruleText({ isPrefix, level, name, resource }: Rule): string {
+function ruleText({ isPrefix, level, name, resource }: Rule, besideIntentions = ''): string {
   if (isSingle(resource)) return `${resource} = "${level}"`;
   const isIntention = resource === 'intention';
   const word = (isIntention ? 'service' : resource) + (isPrefix ? '_prefix' : '');
-  // Access to the service itself is explained by a separate check.
-  const levels = isIntention ? `policy = "read" intentions = "${level}"` : `policy = "${level}"`;
+  const levels = isIntention ? `${besideIntentions}intentions = "${level}"` : `policy = "${level}"`;
   return `${word} ${JSON.stringify(name)} { ${levels} }`;
 }

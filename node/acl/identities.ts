@@ -63,6 +63,17 @@ export function nodeIdentityPolicy(node: string, datacenter: string): IdentityPo
   return identityPolicy(`for node identity "${node}"`, nodeRules(node), [datacenter]);
 }
 
+/** The name of a policy. A synthetic one is named after its origin, because its own name is hundreds of digits. */
+export function readableName({ Name, Rules }: Pick<IdentityPolicy, 'Name' | 'Rules'>): string {
+  if (!Name.startsWith(SYNTHETIC)) return Name;
+  const name = /^(?:service|node) "([^"]*)"/m.exec(Rules)?.[1] ?? '';
+  if (Rules === serviceRules(name)) return `service identity "${name}"`;
+  if (Rules === nodeRules(name)) return `node identity "${name}"`;
+  const [template] = [...TEMPLATES].find(([, { rules }]) => rules(name) === Rules) ?? [];
+  return template === undefined ? Name : `template ${template} ${name}`.trim();
+}
+
+const SYNTHETIC = 'synthetic-policy-';
 /** The 128-bit FNV-1a hash of empty input, which Consul appends to the rules to form the ID. */
 const EMPTY_SUM = '6c62272e07bb014262b821756295c58d';
 
@@ -70,7 +81,7 @@ function identityPolicy(origin: string, Rules: string, Datacenters: readonly str
   const ID = Buffer.from(Rules).toString('hex') + EMPTY_SUM;
   return {
     ID,
-    Name: `synthetic-policy-${ID}`,
+    Name: SYNTHETIC + ID,
     Description: `synthetic policy ${origin}`,
     Rules,
     Datacenters,

@@ -14,9 +14,20 @@ import {
   BindingRule,
   BindingRuleRequest,
   OidcMethod,
+  OidcToken,
   ReplicationStatus,
 } from '../../shared/model/acl.ts';
-import { bool, int, listOf, mapOf, optional, orNull, struct, text } from '../../shared/model/schema.ts';
+import {
+  bool,
+  choice,
+  int,
+  listOf,
+  mapOf,
+  optional,
+  orNull,
+  struct,
+  text,
+} from '../../shared/model/schema.ts';
 import { essential, readEndpoint, writeEndpoint } from './endpoint.ts';
 
 const cas = optional(int('The `ModifyIndex` that an update expects.'));
@@ -46,7 +57,11 @@ export const aclTokenExpanded = readEndpoint(
   orNull(struct('', { token: AclToken, policies: listOf(AclPolicy), roles: listOf(AclRole) })),
 );
 export const aclTokenSet = essential(
-  writeEndpoint('ACL.TokenSet', { token: AclTokenRequest, isNew }, AclToken),
+  writeEndpoint(
+    'ACL.TokenSet',
+    { token: AclTokenRequest, isNew, cas: optional(int(cas.doc, { level: 10 })) },
+    AclToken,
+  ),
 );
 /** An empty `description` keeps the original's. */
 export const aclTokenClone = writeEndpoint(
@@ -117,7 +132,7 @@ export const aclOidcAuthUrl = writeEndpoint('ACL.OIDCAuthURL', { ...oidcLogin, r
 export const aclOidcCallback = writeEndpoint(
   'ACL.OIDCCallback',
   { ...oidcLogin, state: text(), code: text() },
-  AclToken,
+  OidcToken,
 );
 export const aclOidcMethodList = readEndpoint('ACL.OIDCMethodList', {}, listOf(OidcMethod));
 /** Deletes the login token with this secret. */
@@ -125,3 +140,15 @@ export const aclLogout = writeEndpoint('ACL.Logout', { secret: text() }, bool())
 
 /** The replication status of the requested datacenter. */
 export const aclReplicationStatus = readEndpoint('ACL.ReplicationStatus', {}, ReplicationStatus);
+
+/** The configuration with which the servers of the requested datacenter authorize requests. */
+export const aclSettings = readEndpoint(
+  'ACL.Settings',
+  {},
+  struct('', {
+    defaultPolicy: choice('', 'allow', 'deny'),
+    enableKeyListPolicy: bool(),
+    storesTokens: bool('If false, token reads return those of the primary datacenter.'),
+  }),
+  10,
+);

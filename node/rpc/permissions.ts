@@ -177,6 +177,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   aclBindingRuleSet: ACL_WRITE,
   aclBindingRuleDelete: ACL_WRITE,
   aclReplicationStatus: { isOpen: true },
+  aclSettings: { isOpen: true },
   // Authorized by the credential and by the secret, respectively.
   aclLogin: { isOpen: true, needs: nothing },
   aclLogout: { needs: nothing },

@@ -231,7 +231,7 @@ export const writingTree = (prefix: string): AclPermission => ({
 
 export function listing(
   prefix: string,
-  { enableKeyListPolicy }: PermissionContext,
+  { enableKeyListPolicy }: Pick<PermissionContext, 'enableKeyListPolicy'>,
 ): readonly RequiredPermission[] {
   return enableKeyListPolicy ? [{ resource: 'key', access: 'list', name: prefix }] : [];
 }

@@ -3,11 +3,13 @@
 import { messageOf, refused } from '../../shared/errors.ts';
 import type { Coordinate, DatacenterCoordinates } from '../../shared/model/coordinate.ts';
 import type { Caller } from '../acl/caller.ts';
+import type { AclSettings } from '../acl/explain.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import type { NodeId, RaftNode } from '../raft/types.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import {
   aclReplicationStatus,
+  aclSettings,
   catalogListDatacenters,
   consumersList,
   coordinateListDatacenters,
@@ -78,6 +80,7 @@ export interface ServerOperation {
 
 export interface LocalEndpointsOptions {
   readonly datacenter: string;
+  readonly aclSettings: AclSettings;
   readonly raft: RaftNode;
   readonly lan: GossipPool;
   readonly wan: GossipPool | undefined;
@@ -111,6 +114,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(coordinateListDatacenters, ANY_DATACENTER, () => datacenterCoordinates(wan)),
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
+    live(aclSettings, ANY_SERVER, () => options.aclSettings),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
     live(memberConditions, LEADER_ONLY, () => leading(duties).reports.conditions()),
     live(operatorClocks, LEADER_ONLY, (_, caller) => leading(duties).reports.clocks(caller)),

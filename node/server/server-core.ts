@@ -7,6 +7,7 @@ import type { AutopilotSettings } from '../../shared/model/autopilot.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
 import { AuthorizerCache } from '../acl/authorizer-cache.ts';
 import { ALLOW_ALL_RESOLVER, type CallerResolver } from '../acl/caller-resolver.ts';
+import { aclSettingsOf } from '../acl/explain.ts';
 import { initialTokens } from '../acl/initial-tokens.ts';
 import { createRemoteTokens, createUnreplicatedTokens } from '../acl/remote-tokens.ts';
 import type { RaftEvent, RaftNode, RaftRole, StateMachine } from '../raft/types.ts';
@@ -130,6 +131,7 @@ export class ServerCore {
     });
     const local = {
       datacenter,
+      aclSettings: aclSettingsOf(options),
       raft,
       lan,
       wan,

@@ -106,6 +106,20 @@ export const AclToken = struct(
 );
 export type AclToken = Static<typeof AclToken>;
 
+export const OidcToken = struct(
+  'The token of an OIDC login.',
+  {
+    ...AclToken.fields,
+    Subject: optional(
+      text(
+        'A digest of the `iss` and `sub` claims, which identifies the person across logins. It is not stored.',
+      ),
+    ),
+  },
+  { name: 'OidcToken' },
+);
+export type OidcToken = Static<typeof OidcToken>;
+
 const drops = ['Hash', ...Object.keys(INDEXES)];
 
 export const AclTokenRequest = struct(
@@ -124,7 +138,7 @@ export const AclTokenRequest = struct(
     ExpirationTime: text('RFC 3339.', { format: 'date-time' }),
     ExpirationTTL: duration("The token's lifetime, as an alternative to `ExpirationTime`."),
   },
-  { name: 'TokenRequest', drops: ['CreateTime', 'User', ...drops] },
+  { name: 'TokenRequest', drops: ['CreateTime', 'Subject', 'User', ...drops] },
 );
 export type AclTokenRequest = Static<typeof AclTokenRequest>;
 
@@ -351,6 +365,7 @@ export const AuthorizationExplanation = struct(
     Missing: text(
       'The narrowest rule that would grant the permission. Empty if it is granted, or if a `deny` rule for the same name must be removed first.',
     ),
+    Note: optional(text('How a real request differs from the question as it was asked.')),
   },
   { name: 'AuthorizationExplanation' },
 );

@@ -1,16 +1,27 @@
 /** `/v1/internal/acl/*`: checks and explains a token's permissions. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { AuthorizationRequest } from '../../../shared/model/acl.ts';
+import { ANONYMOUS_SECRET, AuthorizationRequest } from '../../../shared/model/acl.ts';
 import { listOf } from '../../../shared/model/schema.ts';
-import { AuthorizerCache, resolvedToken } from '../../acl/authorizer-cache.ts';
-import { type Caller, has } from '../../acl/caller.ts';
+import { AuthorizerCache, type ResolvedToken, resolvedToken } from '../../acl/authorizer-cache.ts';
+import { type AclPermission, type Caller, has, naming } from '../../acl/caller.ts';
 import { aclNotFound } from '../../acl/caller-resolver.ts';
-import { explainPermission, parsePermission } from '../../acl/explain.ts';
-import { aclTokenExpanded } from '../../rpc/endpoints.ts';
+import {
+  type AclSettings,
+  aclSettingsOf,
+  type Explanation,
+  explainPermission,
+  parsePermission,
+} from '../../acl/explain.ts';
+import { readableName } from '../../acl/identities.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
+import { aclSettings, aclTokenExpanded } from '../../rpc/endpoints.ts';
+import { listing } from '../../rpc/required-permissions.ts';
+import { tokenLookup } from '../../rpc/token-lookup.ts';
 import { readOptions } from '../read-options.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
+import { cleanPath } from '../url-path.ts';
 import { decodeBytes } from './parts.ts';
 
 const MAX_AUTHORIZATIONS = 64;
@@ -19,7 +30,9 @@ const Authorizations = listOf(AuthorizationRequest);
 export const aclAuthorizeHandlers = {
   aclAuthorize: async (request: HttpRequest): Promise<Reply> => {
     const authorizations = await readAuthorizations(request);
-    const caller = await request.context.dependencies.callers(request.token());
+    const caller = isRemote(request)
+      ? (await targetOf(request, '')).caller
+      : await request.context.dependencies.callers(request.token());
     const results = authorizations.map((authorization) => ({
       ...shown(authorization),
       Allow: isAllowed(caller, authorization),
@@ -28,10 +41,10 @@ export const aclAuthorizeHandlers = {
   },
   aclExplain: async (request: HttpRequest): Promise<Reply> => {
     const authorizations = await readAuthorizations(request);
-    const caller = await targetCaller(request, request.query.text('accessor'));
+    const { caller, settings } = await targetOf(request, request.query.text('accessor'));
     const results = authorizations.map((authorization) => ({
       ...shown(authorization),
-      ...explainPermission(caller, parsePermission(authorization)),
+      ...explainRequest(caller, parsePermission(authorization), settings),
     }));
     return jsonReply(results, request.isPretty);
   },
@@ -60,21 +73,70 @@ function shown({ Access, Resource, Segment }: AuthorizationRequest) {
   return { Resource, ...(Segment !== '' && { Segment }), Access };
 }
 
+/** Explains the request that a permission stands for, which does not always check that very permission. */
+function explainRequest(caller: Caller, asked: AclPermission, settings: AclSettings): Explanation {
+  const { access, name, resource } = asked;
+  if (access === 'write' && ['node', 'query', 'service'].includes(resource))
+    return explainPermission(caller, naming(resource, name));
+  if (resource !== 'key') return explainPermission(caller, asked);
+  if (access === 'list' && listing(name, settings).length === 0) {
+    const Note =
+      'Without enable_key_list_policy, a listing needs no permission. It omits the keys that the token cannot read.';
+    return { Allow: true, Rule: '', Policies: [], Missing: '', Note };
+  }
+  const key = cleanPath(`/${name}`).slice(1);
+  const explanation = explainPermission(caller, { ...asked, name: key });
+  return key === name
+    ? explanation
+    : { ...explanation, Note: `In a URL, this is the key ${JSON.stringify(key)}.` };
+}
+
+function isRemote({ context, query }: HttpRequest): boolean {
+  return !['', context.config.datacenter].includes(query.text('dc'));
+}
+
 /**
- * Resolves the token with this accessor, which the servers authorize the requester to read. Defaults to the
- * requester.
+ * A token as the servers of the request's datacenter see it.
+ *
+ * @param accessor of a token that the requester may read, or '' for the requester's own
  */
-async function targetCaller(request: HttpRequest, accessor: string): Promise<Caller> {
+async function targetOf(
+  request: HttpRequest,
+  accessor: string,
+): Promise<{ caller: Caller; settings: AclSettings }> {
   const { config, dependencies } = request.context;
-  if (accessor === '') return dependencies.callers(request.token());
+  const { backend, callers, log } = dependencies;
   const { options } = readOptions(request, { neverBlocks: true });
-  const { value: found } = await dependencies.backend.read(aclTokenExpanded, { accessor }, options);
-  if (found === null) throw aclNotFound();
-  const links = {
-    policy: (id: string) => found.policies.find(({ ID }) => ID === id),
-    role: (id: string) => found.roles.find(({ ID }) => ID === id),
-  };
-  return new AuthorizerCache(config.datacenter, config.acl.defaultPolicy).callerOf(
-    resolvedToken(found.token, links),
+  const datacenter = options.datacenter || config.datacenter;
+  const settings = await backend.read(aclSettings, {}, options).then(
+    ({ value }) => value,
+    (error: unknown) => (isUpgradeRequired(error) ? aclSettingsOf(config) : Promise.reject(error)),
   );
+  const ownToken = () =>
+    tokenLookup(
+      {
+        read: (endpoint, args, given) =>
+          backend.read(endpoint, args, { ...given, datacenter: given.datacenter || datacenter }),
+      },
+      { ...config, datacenter, log },
+    )(request.token() || ANONYMOUS_SECRET);
+  const otherToken = async (): Promise<ResolvedToken | null> => {
+    const { value: found } = await backend.read(aclTokenExpanded, { accessor }, options);
+    if (found === null || (found.token.Local && !settings.storesTokens)) return null;
+    return resolvedToken(found.token, {
+      policy: (id) => found.policies.find(({ ID }) => ID === id),
+      role: (id) => found.roles.find(({ ID }) => ID === id),
+    });
+  };
+  const token = await (accessor === '' ? ownToken() : otherToken());
+  if (token === null || (token.endsMs ?? Number.POSITIVE_INFINITY) <= dependencies.env.clock.nowMs()) {
+    if (accessor !== '' || isRemote(request)) throw aclNotFound();
+    // Only this agent knows its recovery token.
+    return { caller: await callers(request.token()), settings };
+  }
+  const grants = token.grants.map((grant) => ({ ...grant, Name: readableName(grant) }));
+  return {
+    caller: new AuthorizerCache(datacenter, settings.defaultPolicy).callerOf({ ...token, grants }),
+    settings,
+  };
 }

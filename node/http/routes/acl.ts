@@ -213,10 +213,17 @@ async function changeToken(request: HttpRequest): Promise<Reply> {
   const accessor = rest.replace(/\/clone$/, '');
   const given = await tokenIn(request);
   const respond = (token: AclToken) => jsonReply(token, request.isPretty);
-  if (accessor !== rest)
+  if (accessor !== rest) {
+    if (request.query.text('cas') !== '')
+      throw badRequest('Invalid query parameter: "cas" has no effect on this endpoint');
     return respond(await write(request, aclTokenClone, { accessor, description: given.Description }));
+  }
   const token = { ...given, AccessorID: sameId(given.AccessorID, accessor, 'Token Accessor ID') };
-  return respond(await write(request, aclTokenSet, { token, isNew: false }));
+  return respond(
+    await conditionalUpdate(request, (condition) =>
+      write(request, aclTokenSet, { token, isNew: false, ...condition }),
+    ),
+  );
 }
 
 const NO_SUCH_TOKEN = new ConsulError('permission-denied', 403, 'token does not exist: ACL not found');

@@ -233,6 +233,7 @@ test('unauthenticated endpoints expose the leader but no stored data', () => {
       'ACL.OIDCCallback',
       'ACL.OIDCMethodList',
       'ACL.ReplicationStatus',
+      'ACL.Settings',
       'ACL.TokenResolve',
       'ACL.TokenSelf',
       'Catalog.ListDatacenters',

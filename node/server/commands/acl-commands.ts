@@ -39,6 +39,15 @@ const objectReplaced = logCommand(
   },
 );
 
+const tokenReplaced = logCommand(
+  ['acl-replace-token', 10],
+  (change, { token, cas }: { token: Unindexed<AclToken>; cas: number }) => {
+    if (tokenByAccessor(change.tables, token.AccessorID)?.ModifyIndex !== cas)
+      throw new Refusal(INDEX_IS_STALE);
+    return setAclObject(change, 'acl-tokens', token);
+  },
+);
+
 const objectsDeleted = logCommand(
   'acl-delete',
   function* (change, { table, ids }: { table: AclTable; ids: string[] }): Steps<true> {
@@ -89,9 +98,23 @@ export function setNamedObject<T extends NamedTable>(
     : (objectReplaced({ table, object, cas }) as Command<never>);
 }
 
+/** @param cas the `ModifyIndex` that the stored token must have, if any */
+export function setTokenObject(token: Unindexed<AclToken>, cas?: number): Command<AclToken> {
+  return cas === undefined
+    ? setObjects('acl-tokens', token)
+    : (tokenReplaced({ token, cas }) as Command<never>);
+}
+
 /** @param ids accessors of tokens, names of auth methods */
 export function deleteObjects(table: AclTable, ...ids: string[]): Command<true> {
   return objectsDeleted({ table, ids });
 }
 
-export const ACL_COMMANDS = [objectsSet, objectReplaced, objectsDeleted, bootstrapped, loggedIn];
+export const ACL_COMMANDS = [
+  objectsSet,
+  objectReplaced,
+  tokenReplaced,
+  objectsDeleted,
+  bootstrapped,
+  loggedIn,
+];

@@ -18,6 +18,7 @@ import {
   ROLES,
   tokenByAccessor,
   tokenBySecret,
+  type Unindexed,
   withResolvedLinks,
 } from '../../state/acl.ts';
 import { type QueryResult, resultFrom } from '../../state/query-result.ts';
@@ -31,7 +32,7 @@ import {
   storedTemplates,
 } from '../access/acl-grants.ts';
 import { type Content, expirationOf, type Immutable, tokenOf } from '../access/token-fields.ts';
-import { ACL_COMMANDS, deleteObjects, setObjects } from '../commands/acl-commands.ts';
+import { ACL_COMMANDS, deleteObjects, setTokenObject } from '../commands/acl-commands.ts';
 import type { Command } from '../commands/commands.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { readFromTables, writeByCommand } from './define.ts';
@@ -49,8 +50,8 @@ export const aclTokenHandlers = [
     const token = tokenByAccessor(tables, checkedId(accessor, '', 'token'));
     return resultFrom(TABLES, TABLES.map(topic.acl), token === undefined ? null : expanded(tables, token));
   }),
-  writeByCommand(aclTokenSet, ACL_COMMANDS, ({ token, isNew }, context, tables) =>
-    isNew ? created(token, context, tables) : changed(token, context, tables),
+  writeByCommand(aclTokenSet, ACL_COMMANDS, ({ token, isNew, cas }, context, tables) =>
+    setTokenObject((isNew ? created : changed)(token, context, tables), cas),
   ),
   writeByCommand(aclTokenClone, ACL_COMMANDS, cloned),
   writeByCommand(aclTokenDelete, ACL_COMMANDS, deleted),
@@ -107,7 +108,7 @@ function filterOf(filters: {
   return (token) => (token[field] ?? []).some(({ ID }) => ID.toLowerCase() === wanted);
 }
 
-function created(given: AclTokenRequest, { env }: HandlerContext, tables: Tables): Command<AclToken> {
+function created(given: AclTokenRequest, { env }: HandlerContext, tables: Tables): Unindexed<AclToken> {
   const AccessorID = freeId(given.AccessorID, 'Token: AccessorID', isTaken(tables), env.random);
   const SecretID = freeId(given.SecretID, 'Token: SecretID', isTaken(tables), env.random);
   const nowMs = env.clock.nowMs();
@@ -124,7 +125,7 @@ function created(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
 const isTaken = (tables: Tables) => (id: string) =>
   tokenByAccessor(tables, id) !== undefined || tokenBySecret(tables, id) !== undefined;
 
-function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables): Command<AclToken> {
+function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables): Unindexed<AclToken> {
   const { AccessorID: accessor } = given;
   if (!UUID.test(accessor)) throw refused('AccessorID is not a valid UUID');
   const before = tokenByAccessor(tables, accessor);
@@ -155,18 +156,15 @@ function storedToken(
   { Description, Local, ...given }: Content,
   tables: Tables,
   fixed: Immutable,
-): Command<AclToken> {
+): Unindexed<AclToken> {
   const Roles = storedLinks(tables, ROLES, given.Roles);
   const Policies = storedLinks(tables, POLICIES, given.Policies);
   const ServiceIdentities = storedServices(given.ServiceIdentities, 'token', Local);
   const NodeIdentities = storedNodes(given.NodeIdentities, 'token');
   const TemplatedPolicies = storedTemplates(given.TemplatedPolicies ?? [], 'token');
-  return setObjects(
-    'acl-tokens',
-    tokenOf(
-      { Description, Local, Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies },
-      fixed,
-    ),
+  return tokenOf(
+    { Description, Local, Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies },
+    fixed,
   );
 }
 
@@ -204,7 +202,7 @@ function cloned(
     ...(ExpirationTime !== undefined && { ExpirationTime }),
     CreateTime: new Date(nowMs).toISOString(),
   });
-  return setObjects('acl-tokens', token);
+  return setTokenObject(token);
 }
 
 export const noSuchToken = () => refused('token does not exist: ACL not found');

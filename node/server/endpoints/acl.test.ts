@@ -24,7 +24,7 @@ import {
   aclTokenSelf,
   aclTokenSet,
 } from '../../rpc/endpoints.ts';
-import { setObjects } from '../commands/acl-commands.ts';
+import { setObjects, setTokenObject } from '../commands/acl-commands.ts';
 import { Harness } from '../testing/harness.ts';
 
 const UNKNOWN = '3f6c9a2e-0000-4000-8000-777777777777';
@@ -82,6 +82,18 @@ describe('a token', () => {
       CreateIndex: token.CreateIndex,
       ModifyIndex: harness.index,
     });
+  });
+
+  it('is replaced with cas only if it is unchanged when the entry is applied', () => {
+    const { AccessorID, ModifyIndex } = makeToken();
+    const update = (Description: string) =>
+      harness.write(aclTokenSet, { ...tokenArgs({ AccessorID, Description }, false), cas: ModifyIndex });
+    harness.raiseLevel();
+    const first = update('first');
+    expect(() => update('second')).toThrow('index is stale');
+    expect(harness.value(aclTokenRead, { accessor: AccessorID })).toEqual(first);
+    harness.write(aclTokenDelete, { accessor: AccessorID, requester: '' });
+    expect(harness.apply(setTokenObject(first, first.ModifyIndex))).toHaveProperty('refused');
   });
 
   it('is cloned with new IDs and the same expiration', () => {

@@ -7,7 +7,12 @@ import { badRequest, ConsulError, messageOf, permissionDenied, refused } from '.
 import { formatDurationNs, parseDurationNs } from '../../../shared/formats/durations.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
+import {
+  type AclToken,
+  AuthMethod,
+  type AuthMethodRequest,
+  type OidcToken,
+} from '../../../shared/model/acl.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -158,7 +163,7 @@ export class Logins {
   async callback(
     args: CallbackArgs & { readonly method: string },
     propose = this.#options.propose,
-  ): Promise<AclToken> {
+  ): Promise<OidcToken> {
     const method = this.#method(args.method);
     const validator = this.#oidcValidatorOf(method);
     const login = validator.pendingLogin(args);
@@ -172,7 +177,7 @@ export class Logins {
         claims: JSON.stringify(person.claims),
       });
     try {
-      return await this.#issue(method, person, login.meta, propose);
+      return { ...(await this.#issue(method, person, login.meta, propose)), Subject: person.subject };
     } catch (error) {
       if (messageOf(error) === UNKNOWN_WRITE_SESSION) this.#redeemed.set(key, person);
       throw error;

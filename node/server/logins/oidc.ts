@@ -34,6 +34,8 @@ export interface CallbackArgs extends Omit<AuthUrlArgs, 'redirectUri'> {
 /** The person who signed in. */
 export interface Person extends Identity {
   readonly user: string;
+  /** Unlike `user`, it is unique and stable (OpenID Connect Core 1.0, §5.7). */
+  readonly subject: string;
   /** Set if the method asks for verbose logging. */
   readonly claims?: JwtClaims;
 }
@@ -164,6 +166,7 @@ export class OidcValidator implements Validator {
     return {
       ...identityOf(claims, config),
       user: userOf(claims),
+      subject: sha256(JSON.stringify([signed.iss, signed.sub])),
       ...(config.VerboseOIDCLogging && { claims }),
     };
   }

@@ -24,6 +24,7 @@ import {
   OidcAuthUrlRequest,
   OidcCallbackRequest,
   OidcMethod,
+  OidcToken,
   PolicyTemplate,
   ReplicationStatus,
   TemplateVariables,
@@ -81,10 +82,17 @@ export const ACL_OPERATIONS = {
     [...READ, 'expanded'],
     ACL_ERRORS,
   ),
-  aclTokenUpdate: put('/v1/acl/token/{accessor}', 'key', 'Updates a token.', AclToken, DC, {
-    body: AclTokenRequest,
-    otherwise,
-  }),
+  aclTokenUpdate: put(
+    '/v1/acl/token/{accessor}',
+    'key',
+    'Updates a token. Responds with 409 if the `cas` condition fails.',
+    AclToken,
+    [...DC, 'cas'],
+    {
+      body: AclTokenRequest,
+      otherwise,
+    },
+  ),
   aclTokenClone: put('/v1/acl/token/{accessor}/clone', 'key', 'Clones a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
@@ -288,7 +296,7 @@ export const ACL_OPERATIONS = {
     }),
   ),
   aclOidcCallback: inSomeConsuls(
-    post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', AclToken, DC, {
+    post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', OidcToken, DC, {
       body: OidcCallbackRequest,
       otherwise,
     }),

@@ -33,6 +33,7 @@ const PUBLIC: Readonly<Record<string, string>> = {
   'Status.Replica': 'a hash of the whole state and dates without IDs, which the leader polls without a token',
   'meshAgentRoots meshRoots ConnectCA.Roots': 'public CA certificates',
   'aclReplication ACL.ReplicationStatus': 'whether tokens of the primary datacenter are known here',
+  'ACL.Settings': 'the default policy, which a header of every response also shows, and two switches',
   'aclOidcMethods ACL.OIDCMethodList': 'the buttons of the sign-in page',
   'sessionDestroy Session.Destroy': '`true` for unknown sessions, as in Consul',
   'txn Txn.Apply Txn.Read': 'which operations are refused',

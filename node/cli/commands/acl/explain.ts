@@ -38,11 +38,9 @@ export const command = clientCommand({
   },
 });
 
-function formatExplanation({ Allow, Missing, Policies, Rule }: AuthorizationExplanation): string {
-  const reason =
-    Rule === ''
-      ? 'No rule matches: the default policy applies.'
-      : `${Rule}\n  of ${listed(Policies)} decides.`;
+function formatExplanation({ Allow, Missing, Note, Policies, Rule }: AuthorizationExplanation): string {
+  const decides = Rule === '' ? undefined : `${Rule}\n  of ${listed(Policies)} decides.`;
+  const reason = [Note, decides].filter(Boolean).join('\n') || 'No rule matches: the default policy applies.';
   if (Allow) return `Allowed.\n${reason}\n`;
   const remedy =
     Missing === ''
