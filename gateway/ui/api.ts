@@ -57,6 +57,8 @@ export interface ApiRequest {
   readonly everyMs?: number;
   /** The response describes the configuration, so a page is current even if its watch is not. */
   readonly isConfiguration?: true;
+  /** The watch holds the page's main content, and takes a blocking query before those that started earlier. */
+  readonly isMain?: true;
   /** The page's read of `/v1/status/leader`, which never waits for other reads. */
   readonly isProbe?: true;
   /** A read's behaviour without a leader. Default: `stale` for a watch, and `wait` for most other reads. */

@@ -161,7 +161,13 @@ export function PageHead({ title, children }: { title: string; children?: Compon
  * Renders a watched value with its loading and error states. Connection and leader errors are left to the
  * banner in `connection.tsx`, unless there is no value to show.
  */
-export function Loaded<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
+export function Loaded<T>({
+  live,
+  children,
+}: {
+  live: Omit<Live<T>, 'close'>;
+  children: (value: T) => ComponentChildren;
+}) {
   const { value, error } = live;
   if (error instanceof AbsenceError) return <Unavailable error={error} />;
   const explanation = error && explain(error);
@@ -193,7 +199,7 @@ export function Unavailable({ error, children }: { error: AbsenceError; children
 }
 
 /** Shows a watch's error and the time until its next retry. */
-function Failure({ live }: { live: Live<unknown> }) {
+function Failure({ live }: { live: Omit<Live<unknown>, 'close'> }) {
   const { clock, openTokenDialog } = useScope();
   const { error, retryAtMs } = live;
   if (error === undefined) return null;

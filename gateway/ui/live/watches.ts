@@ -17,7 +17,7 @@ const MAX_CACHED_RESPONSES = 20;
  * The others remain for page loads, polling and writes.
  */
 const MAX_BLOCKING_QUERIES = 4;
-/** A page's first watches hold its main content. Only they block. */
+/** Only this many of a page's watches block: those marked `isMain`, and then the first ones. */
 const MAIN_WATCHES = 2;
 /** Polling interval of a main watch when the window's share of blocking queries is used up. */
 const MAIN_POLL_MS = 2000;
@@ -62,7 +62,7 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
   const open = new Map<Watch<unknown>, ApiRequest>();
   /** The watches whose last response was filtered by ACLs. */
   const partial = new Set<number>();
-  /** The watches whose endpoints can block, by the order in which they started. */
+  /** The watches whose endpoints can block, by their priority. Lower comes first. */
   const blockable = new Map<number, Live<unknown>>();
   const blocking = new Set<number>();
   const pollMs = (order: number): number | undefined => {
@@ -108,7 +108,7 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
     // A denial that one watch accepts as its result is none for another.
     const key = `${request.acceptedStatus} ${request.path}${queryText(request.query ?? {})}`;
     const last = cache.get(key);
-    const order = count++;
+    const order = count++ - (request.isMain ? Number.MAX_SAFE_INTEGER : 0);
     const live: Watch<T> = watchLive<T>({
       request: { withoutLeader: 'stale', ...request },
       read: (response) => {

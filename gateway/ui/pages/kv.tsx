@@ -131,7 +131,7 @@ interface ListingProps {
 function Listing({ folder, open, isAlone }: ListingProps) {
   const { dc, href, origin } = useScope();
   const path = `/v1/kv/${keyPath(folder)}`;
-  const listing = useLive({ path, query: { dc, keys: true, separator: '/' } }, (response) =>
+  const listing = useLive({ path, query: { dc, keys: true, separator: '/' }, isMain: true }, (response) =>
     readListing(response, folder),
   );
   const newKey = (
