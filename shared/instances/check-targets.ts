@@ -1,6 +1,7 @@
 /** Finds the host and port that a network check probes, and moves them with its instance. */
 
-import type { CheckDefinition } from '../model/definitions.ts';
+import { defaultPort } from '../catalog/service-ports.ts';
+import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 
 export const NETWORK_TARGETS = ['HTTP', 'TCP', 'UDP', 'GRPC', 'H2PING'] as const;
 
@@ -38,6 +39,25 @@ export function movedCheck(
     return target === check[field] ? [] : [[field, target]];
   });
   return changes.length === 0 ? undefined : { ...check, ...Object.fromEntries(changes) };
+}
+
+export function endpointOf(definition: ServiceDefinition): Endpoint {
+  return { Address: definition.Address ?? '', Port: defaultPort(definition) };
+}
+
+/** Moves the checks of an instance, and of a sidecar that shares its address. Its own address and port stay. */
+export function withMovedChecks(definition: ServiceDefinition, to: Endpoint): ServiceDefinition {
+  const from = endpointOf(definition);
+  const moved = <Part extends Pick<ServiceDefinition, 'Check' | 'Checks'>>(part: Part): Part => {
+    const { Check: _, ...rest } = part;
+    return { ...rest, Checks: checksOf(part).map((check) => movedCheck(check, from, to) ?? check) } as Part;
+  };
+  const { Connect } = definition;
+  const sidecar = Connect?.SidecarService;
+  return {
+    ...moved(definition),
+    ...(sidecar && !sidecar.Address && { Connect: { ...Connect, SidecarService: moved(sidecar) } }),
+  };
 }
 
 /** Undefined unless it is a network check. */

@@ -3,6 +3,7 @@
 import { ipText, parseIp } from '../formats/ip.ts';
 import type { CheckDefinition } from '../model/definitions.ts';
 import { reachOf } from './check-kinds.ts';
+import { type Endpoint, movedCheck, portOf, targetOf } from './check-targets.ts';
 import { isLocalAddress, probesLocalhost } from './local-checks.ts';
 import { upgradedCheck } from './stored-definition.ts';
 
@@ -69,4 +70,15 @@ export function machineAt(address: string): string | undefined {
  */
 export function absentMachineOutput(address: string): string {
   return `Only the agent at ${address} can run this check, and it has failed, left or stopped hosting floating services.`;
+}
+
+/** Whether the check is aimed at the instance, and `movedCheck` cannot take it along. @param own stands in for an empty address */
+export function staysBehind(check: CheckDefinition, from: Endpoint, to: Endpoint, own: string): boolean {
+  if (movedCheck(check, from, to) !== undefined) return false;
+  const target = targetOf(check);
+  if (target === undefined)
+    return namesAddress(check, from.Address) && !namesAddress(check, to.Address || own);
+  if (probesLocalhost(check) && portOf(target) === from.Port && to.Port && to.Port !== from.Port) return true;
+  const resolved = ({ Address, Port }: Endpoint) => ({ Address: Address || own, Port });
+  return movedCheck(check, resolved(from), resolved(to)) !== undefined;
 }

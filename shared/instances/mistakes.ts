@@ -44,6 +44,13 @@ export function mistakesOf(definition: ServiceDefinition, formerAddress = ''): M
   });
 }
 
+/** Such a name is valid for the HTTP API, so only forms warn about it. */
+export function dnsNameWarning(name: string): string | undefined {
+  return name.includes('.')
+    ? `DNS will not find ${quoted(name)}, because it reads the part before a dot as a tag`
+    : undefined;
+}
+
 /** The ways in which a floating service would describe the machine of its agent, which the caller has not chosen. */
 export function floatingMistakes(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
   if (isOneMachine(machines)) return [];

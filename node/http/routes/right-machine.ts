@@ -1,17 +1,16 @@
 /** Keeps a service's address and checks on the machine that its caller means, when it floats or is patched. */
 
-import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { identifiedChecks, idOf } from '../../../shared/instances/canonical-definition.ts';
-import { type Endpoint, movedCheck, portOf, targetOf } from '../../../shared/instances/check-targets.ts';
-import { isLocalAddress, probesLocalhost } from '../../../shared/instances/local-checks.ts';
+import { endpointOf, movedCheck } from '../../../shared/instances/check-targets.ts';
+import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
 import {
   examinesOwnMachine,
   homeBound,
   type Machine,
   machineAt,
-  namesAddress,
+  staysBehind,
 } from '../../../shared/instances/machine-checks.ts';
 import { floatingMistakes, floatingRefusal } from '../../../shared/instances/mistakes.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
@@ -93,7 +92,7 @@ export async function requireChecksToFollow(
   const floats = agent.isFloating(id) || !agent.services().has(id);
   const before = floats ? await storedFloating(request, id) : agent.ownDefinition(id)?.Definition;
   if (before === undefined) return;
-  const from = { Address: before.Address ?? '', Port: defaultPort(before) };
+  const from = endpointOf(before);
   const merged = { ...from, ...patch };
   const to = { Address: merged.Address ?? '', Port: merged.Port ?? 0 };
   const left = identifiedChecks(before).find((check) => staysBehind(check, from, to, agent.address()));
@@ -105,17 +104,6 @@ export async function requireChecksToFollow(
   const machines = floats ? machinesOf(request) : [];
   const mistakes = without(floatingMistakes({ Name: id, ...to, Checks }, machines), before, machines);
   if (mistakes.length > 0) throw badRequest(floatingRefusal(mistakes));
-}
-
-/** Whether the check is aimed at the instance, and `movedCheck` cannot take it along. @param own stands in for an empty address */
-function staysBehind(check: CheckDefinition, from: Endpoint, to: Endpoint, own: string): boolean {
-  if (movedCheck(check, from, to) !== undefined) return false;
-  const target = targetOf(check);
-  if (target === undefined)
-    return namesAddress(check, from.Address) && !namesAddress(check, to.Address || own);
-  if (probesLocalhost(check) && portOf(target) === from.Port && to.Port && to.Port !== from.Port) return true;
-  const resolved = ({ Address, Port }: Endpoint) => ({ Address: Address || own, Port });
-  return movedCheck(check, resolved(from), resolved(to)) !== undefined;
 }
 
 function withoutSidecar({ Connect: _, ...own }: ServiceDefinition): ServiceDefinition {
