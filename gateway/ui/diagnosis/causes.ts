@@ -212,7 +212,12 @@ function reasonOf({ name, output }: Check): string {
 }
 
 /** The reason without URLs, addresses, IDs and numbers, except the HTTP status. Without one, only the service is known. */
-export function errorOf({ node, output, service, serviceId }: Check): string {
+export function errorOf({
+  node,
+  output,
+  service,
+  serviceId,
+}: Pick<Check, 'node' | 'output' | 'service' | 'serviceId'>): string {
   const [, status = '', rest = ''] = /^(\d{3}\b)?(.*)/s.exec(failureReason(output)) ?? [];
   const isId = (word: string) => /\d/.test(word) || word === node || (word === serviceId && word !== service);
   const text = rest

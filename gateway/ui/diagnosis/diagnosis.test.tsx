@@ -42,7 +42,7 @@ test('the exact test agrees with Fisher’s tea-tasting experiment', () => {
   expect(70 ** 2 * pValue([cups(4), cups(3)])).toBeCloseTo(33);
 });
 
-test('a flapping instance is marked, and the overview is the same in both of its states', async () => {
+test('a flapping instance is marked, and counted, but the causes are the same in both of its states', async () => {
   const page = await showPage(<Overview />);
   await page.respond(OUTAGES_PATH, []);
   const check = (n, Output) => ({
@@ -65,10 +65,54 @@ test('a flapping instance is marked, and the overview is the same in both of its
     views.push(page.text());
   }
   expect(views[0]).toMatch(
-    /1 instance critical .*1 instance flapping .*web 2 of 4 .*disk full .*web-2 is flapping slow .*earlier/,
+    /2 instances critical .*1 instance flapping .*web 2 of 4 .*disk full .*web-2 is flapping slow .*earlier/,
   );
   expect(views[0]).not.toContain('later');
-  expect(views.slice(1)).toEqual([views[0], views[0]]);
+  expect(views[1]).toContain('1 instance critical');
+  const causes = views.map((text) => /Causes.*/.exec(text)[0].replace(/\d of 4/, ''));
+  expect(causes.slice(1)).toEqual([causes[0], causes[0]]);
+});
+
+test.each([
+  ['many instances', 5, 10],
+  ['a service that is down', 2, 2],
+])('an outage of %s that recurs is counted, and is a cause', async (_, failing, InstanceCount) => {
+  const page = await showPage(<Overview />);
+  const numbers = Array.from({ length: failing }, (_, n) => n);
+  const InstanceStates = { critical: failing, passing: InstanceCount - failing };
+  await page.respond('/v1/internal/ui/services', [{ Name: 'web', InstanceCount, InstanceStates }]);
+  await page.respond(
+    '/v1/health/state/critical',
+    numbers.map((n) => ({
+      ...web(n),
+      ServiceName: 'web',
+      CheckID: `up-${n}`,
+      Status: 'critical',
+      Output: 'slow',
+    })),
+  );
+  await page.respond('/v1/health/state/warning', []);
+  const history = flaps(5).flatMap((entry) =>
+    numbers.map((n) => ({ ...entry, ...web(n), CheckID: `up-${n}` })),
+  );
+  for (const _ of [1, 2]) await page.respond('/v1/history', history);
+  expect(page.text()).toMatch(new RegExp(`${failing} instances critical .*Causes .*critical slow`));
+});
+
+test('one bulk maintenance is one row, although its ends differ by a second', async () => {
+  const page = await showPage(<Overview />);
+  const InstanceStates = { maintenance: 3 };
+  await page.respond('/v1/internal/ui/services', [{ Name: 'web', InstanceCount: 3, InstanceStates }]);
+  const checks = ['10:00:59', '10:01:00', '12:00:00'].map((time, n) => ({
+    ...web(n),
+    ServiceName: 'web',
+    CheckID: `_service_maintenance:web-${n}`,
+    Status: 'critical',
+    Notes: 'move',
+    MaintenanceEnd: `2040-01-01T${time}Z`,
+  }));
+  await page.respond('/v1/health/state/critical', checks);
+  expect(page.text()).toMatch(/web 2 instances: move \(until [^)]*2040.* web 1 instance: move/);
 });
 
 test.each([

@@ -1,10 +1,10 @@
-/** Recognizes flapping checks, and gives the overview a state that does not change with them. */
+/** Recognizes flapping checks. */
 
 import { isMaintenanceEntry } from '../../../shared/health/history-description.ts';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import type { Check, ServiceRow } from '../model.ts';
-import { instanceKeyOf } from './causes.ts';
+import { errorOf, instanceKeyOf, isDown } from './causes.ts';
 
 export interface Flapping extends Pick<Check, 'id' | 'node' | 'service' | 'serviceId'> {
   /** The worst status that it reaches. */
@@ -41,38 +41,24 @@ export function findFlapping(history: readonly HistoryEntry[], nowMs: number): F
   );
 }
 
-export function withoutFlapping<T extends Check>(checks: readonly T[], flapping: readonly Flapping[]): T[] {
-  const keys = new Set(flapping.map(({ id, node }) => `${node}\n${id}`));
-  return checks.filter(({ id, node }) => !keys.has(`${node}\n${id}`));
-}
+/** More instances that flap with one error are an outage that recurs, and enough to look for what they share. */
+const MAX_UNRELATED = 3;
 
-/**
- * Counts flapping instances as never healthy. A service that has no other healthy instance keeps its real state,
- * because it does go down.
- *
- * @param problems the failing and warning checks that do not flap
- */
-export function steadyServices(
-  services: readonly ServiceRow[],
-  problems: readonly Check[],
+/** Drops the failures that are only noise among the causes. It is no noise if all of several instances fail at once. */
+export function withoutFlapping<T extends Check>(
+  checks: readonly T[],
   flapping: readonly Flapping[],
-): ServiceRow[] {
-  const byService = Map.groupBy(flapping, ({ service }) => service);
-  const checksOf = Map.groupBy(problems, ({ service }) => service);
-  return services.map((row) => {
-    const names = [row.name, ...row.sidecars];
-    const own = names.flatMap((name) => byService.get(name) ?? []);
-    if (own.length === 0) return row;
-    const count = (checks: readonly (Check | Flapping)[]) => {
-      const nodes = new Set(checks.flatMap(({ node, serviceId }) => (serviceId === '' ? node : [])));
-      const others = new Set(checks.filter(({ node }) => !nodes.has(node)).map(instanceKeyOf));
-      return others.size + row.placements.filter((node) => nodes.has(node)).length;
-    };
-    const steady = ['', ...names].flatMap((name) => checksOf.get(name) ?? []);
-    const healthy = row.instances - row.states.maintenance - row.states.pending - count([...steady, ...own]);
-    if (healthy <= 0) return row;
-    const critical = count(steady.filter(({ status }) => status === 'critical'));
-    const state = critical > 0 || own.some(({ status }) => status === 'critical') ? 'critical' : 'warning';
-    return { ...row, healthy, state, states: { ...row.states, critical, warning: count(steady) - critical } };
-  });
+  services: readonly ServiceRow[],
+): T[] {
+  const down = new Set(
+    services
+      .filter((row) => row.instances > 1 && isDown(row))
+      .flatMap(({ name, sidecars }) => [name, ...sidecars]),
+  );
+  const byError = Map.groupBy(flapping, (each) => errorOf({ ...each, output: each.reason }));
+  const noise = [...byError.values()].flatMap((group) =>
+    new Set(group.map(instanceKeyOf)).size > MAX_UNRELATED ? [] : group,
+  );
+  const keys = new Set(noise.map(({ id, node }) => `${node}\n${id}`));
+  return checks.filter(({ id, node, service }) => down.has(service) || !keys.has(`${node}\n${id}`));
 }

@@ -5,7 +5,7 @@ import { healthChanges } from '../history/health-changes.ts';
 import { readChecks, readServices } from '../model.ts';
 import { causesOf, isDown, suspectHosts } from './causes.ts';
 import { explainCauses } from './explain.ts';
-import { findFlapping, steadyServices, withoutFlapping } from './flapping.ts';
+import { findFlapping, withoutFlapping } from './flapping.ts';
 import { readLabelled } from './labels.ts';
 import { anchorOf, precedingRows, relevantRuns } from './preceding.ts';
 import { describeValues } from './rollouts.ts';
@@ -19,8 +19,8 @@ const SHOWN = 6;
 async function diagnose(fleet) {
   const { critical, definitions, history, nodes, services: rows } = fleet.responses();
   const flapping = findFlapping(history, NOW_MS);
-  const checks = withoutFlapping(readChecks(critical), flapping);
-  const services = steadyServices(readServices(rows), checks, flapping);
+  const services = readServices(rows);
+  const checks = withoutFlapping(readChecks(critical), flapping, services);
   const dead = [...suspectHosts(checks, services).keys()].filter((address) =>
     fleet.members.every((member) => member.host.address !== address || isFailing(member)),
   );

@@ -12,15 +12,14 @@ import { type Cause, causesOf, suspectHosts } from './causes.ts';
 import { useDeadHosts } from './dead-hosts.ts';
 import { sum } from './exact-test.ts';
 import { explainCauses, instanceFinder } from './explain.ts';
-import { type Flapping, findFlapping, steadyServices, withoutFlapping } from './flapping.ts';
+import { type Flapping, findFlapping, withoutFlapping } from './flapping.ts';
 import { readLabelled } from './labels.ts';
 import { selectionFragment } from './selection.tsx';
 
 export interface Diagnosis {
-  /** Worst first, without flapping checks. */
+  /** Worst first, after `withoutFlapping`. */
   readonly causes: readonly Cause[];
   readonly flapping: readonly Flapping[];
-  /** See `steadyServices`. */
   readonly services: readonly ServiceRow[];
   /** Why the labels are unknown. */
   readonly failure: string | undefined;
@@ -34,10 +33,10 @@ const MAX_INSTANCES = 20_000;
 const PAUSE_MS = 2000;
 const PAUSE_MS_PER_INSTANCE = 3;
 
-/** @param problems the failing and warning checks of `rows` */
+/** @param problems the failing and warning checks of `services` */
 export function useDiagnosis(
   problems: readonly Check[],
-  rows: readonly ServiceRow[],
+  services: readonly ServiceRow[],
   changes: HealthChanges | undefined,
 ): Diagnosis {
   const history = changes?.entries ?? NO_HISTORY;
@@ -46,14 +45,13 @@ export function useDiagnosis(
   const flapping = useMemo(
     () =>
       found.filter(({ service }) =>
-        rows.some(({ name, sidecars }) => name === service || sidecars.includes(service)),
+        services.some(({ name, sidecars }) => name === service || sidecars.includes(service)),
       ),
-    [JSON.stringify(found), rows],
+    [JSON.stringify(found), services],
   );
-  const steady = useMemo(() => withoutFlapping(problems, flapping), [problems, flapping]);
-  const services = useMemo(() => steadyServices(rows, steady, flapping), [steady]);
+  const steady = useMemo(() => withoutFlapping(problems, flapping, services), [problems, flapping]);
   const deadHosts = useDeadHosts(useMemo(() => [...suspectHosts(steady, services).keys()], [steady]));
-  const { failure, value } = useLabelled(rows, steady.length > 0);
+  const { failure, value } = useLabelled(services, steady.length > 0);
   return useMemo(() => {
     const labelled = value ?? [];
     const causes = explainCauses(causesOf(steady, services, deadHosts), {

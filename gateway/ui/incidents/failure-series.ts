@@ -3,16 +3,12 @@
 import { isMaintenanceEntry, isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { instanceIdOf, instancesByNode } from '../diagnosis/causes.ts';
-import type { Flapping } from '../diagnosis/flapping.ts';
-import { followMoves } from '../history/history.ts';
 import type { Check, ServiceRow } from '../model.ts';
 
 export interface CurrentFailures {
   /** The critical checks, without maintenance and pending ones. */
   readonly failures: readonly Check[];
   readonly services: readonly ServiceRow[];
-  /** These are not among the failures, and their history is ignored. */
-  readonly flapping?: readonly Flapping[];
 }
 
 /** The number of failing instances from `fromMs` until the next step. */
@@ -41,9 +37,7 @@ export function failureSeries(
   /** When each instance was removed, and a node may have been with it. */
   const removedAtMs = new Map<string, number>();
   let startMs = sinceMs;
-  const flapping = new Set(current.flapping?.map(({ id, node }) => `${node}\n${id}`));
-  const isFlap = followMoves(changes).map(({ CheckID, Node }) => flapping.has(`${Node}\n${CheckID}`));
-  for (const entry of changes.filter((_, at) => !isFlap[at])) {
+  for (const entry of changes) {
     const { Action, CheckID = '', From = '', Key, Kind, Node = '', Service, ServiceID = '', To } = entry;
     // The clocks of successive leaders may differ.
     const timeMs = Math.min(Date.parse(entry.Time), steps.at(-1)?.fromMs ?? Number.POSITIVE_INFINITY);

@@ -17,7 +17,6 @@ import {
   isDown,
   worstServiceFirst,
 } from '../diagnosis/causes.ts';
-import { withoutFlapping } from '../diagnosis/flapping.ts';
 import { type Anchor, anchorOf } from '../diagnosis/preceding.ts';
 import { useDiagnosis } from '../diagnosis/use-diagnosis.ts';
 import { usePrecedingChanges } from '../diagnosis/use-preceding.ts';
@@ -143,14 +142,11 @@ function Problems({
   const changes = useHealthChanges(problems, [...worstFirst, ...maintenance]);
   const diagnosis = useDiagnosis(problems, rows, changes);
   const { causes, flapping, services } = diagnosis;
-  const current = useMemo(
-    () => ({ failures: withoutFlapping(failures, flapping), flapping, services }),
-    [services],
-  );
+  const current = useMemo(() => ({ failures, services }), [failures, services]);
   const down = services.filter(isDown).map(({ name }) => name);
   return (
     <div class="overview">
-      <Totals current={current} />
+      <Totals current={current} flapping={new Set(flapping.map(instanceKeyOf)).size} />
       <FailureChart current={current} />
       <FailingServices services={services} causes={causes} />
       <section class="causes">
@@ -175,10 +171,9 @@ function Problems({
   );
 }
 
-function Totals({ current }: { current: CurrentFailures }) {
+function Totals({ current, flapping }: { current: CurrentFailures; flapping: number }) {
   const { href } = useScope();
   const { services } = current;
-  const flapping = new Set(current.flapping?.map(instanceKeyOf)).size;
   // The list of instances leaves out the servers' own service.
   const sum = (count: (service: ServiceRow) => number) =>
     services.reduce((total, service) => total + (service.name === 'consul' ? 0 : count(service)), 0);
@@ -273,6 +268,7 @@ function FailingServices({
 
 const SHOWN_CHANGES = 6;
 const SHOWN_MAINTENANCE = 12;
+const SAME_END_MS = 60_000;
 
 function LatestChanges({ anchor }: { anchor: Anchor }) {
   const { href } = useScope();
@@ -297,8 +293,20 @@ function LatestChanges({ anchor }: { anchor: Anchor }) {
 /** One row per node, and per service, reason, end and author. */
 function Maintenance({ checks, changes }: { checks: readonly Check[]; changes: HealthChanges | undefined }) {
   const { href } = useScope();
+  // The writes of one bulk action get slightly different ends.
+  const sharedEnds = new Map<string | undefined, number>();
+  let firstMs = 0;
+  for (const end of [...new Set(checks.flatMap((check) => check.end ?? []))].sort()) {
+    if (Date.parse(end) - firstMs > SAME_END_MS) firstMs = Date.parse(end);
+    sharedEnds.set(end, firstMs);
+  }
   const groups = Map.groupBy(checks, (check) =>
-    [check.service || `\n${check.node}`, check.notes, check.end, changes?.ofCheck(check).by].join('\n'),
+    [
+      check.service || `\n${check.node}`,
+      check.notes,
+      sharedEnds.get(check.end),
+      changes?.ofCheck(check).by,
+    ].join('\n'),
   );
   return (
     <section class="planned">
