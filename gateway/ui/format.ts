@@ -43,7 +43,20 @@ export function span(ms: number): string {
   return `${Math.max(0, Math.floor(ms / size))} ${unit}`;
 }
 
-/** `02:14` in the browser's time zone and locale, with the date if it is not that of `nowMs`. */
+/** Parses a duration as people write it: `30min`, `1.5h`, `1d 12h`. @returns undefined for anything else */
+export function parseSpanMs(text: string): number | undefined {
+  let totalMs: number | undefined;
+  const rest = text.replace(
+    /(\d+(?:\.\d+)?)\s*(d(?:ays?)?|h(?:ours?)?|m(?:in(?:ute)?s?)?|s(?:ec(?:ond)?s?)?)(?![a-z])/g,
+    (_, count, unit) => {
+      totalMs = (totalMs ?? 0) + count * (SPANS.find(([name]) => name[0] === unit[0])?.[1] ?? 0);
+      return '';
+    },
+  );
+  return rest.trim() === '' ? totalMs : undefined;
+}
+
+/** `02:14` in the browser's time zone and locale, with the date and the year if they are not those of `nowMs`. */
 export function timeOf(
   time: number | string,
   nowMs: number,
@@ -51,7 +64,8 @@ export function timeOf(
 ): string {
   const at = new Date(time);
   const isToday = at.toDateString() === new Date(nowMs).toDateString();
-  const day = isToday ? '' : `${at.toLocaleDateString([], { day: 'numeric', month: 'short' })} `;
+  const year = at.getFullYear() === new Date(nowMs).getFullYear() ? undefined : 'numeric';
+  const day = isToday ? '' : `${at.toLocaleDateString([], { day: 'numeric', month: 'short', year })} `;
   return day + at.toLocaleTimeString([], { timeStyle, hourCycle: 'h23' });
 }
 

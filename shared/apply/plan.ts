@@ -49,6 +49,8 @@ export interface ServiceStep extends Step {
   readonly service?: string;
   /** It adds an extended Meta key. One such step is written before all others, because not every refusal is predictable. */
   readonly addsKey?: true;
+  /** It leaves the instance with fewer checks. */
+  readonly removesChecks?: true;
   readonly write: (send: Send) => Promise<unknown>;
 }
 
@@ -280,6 +282,8 @@ function planService(
       before: present,
       service: definition.Name,
       ...(newKeys(definition, present).length > 0 && { addsKey: true }),
+      ...(present &&
+        checksOf(definition).length < checksOf(present.Definition).length && { removesChecks: true }),
       write: (send) => register(send, definition, present),
     }
   );

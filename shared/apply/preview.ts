@@ -1,5 +1,6 @@
 /** The lazy-loaded chunk of the web UI's import page: the file parsers and the planner. */
 
+import { dnsNameWarning } from '../instances/mistakes.ts';
 import { FLAGS_HINT, mergeInputs } from './input.ts';
 import type { KeyPolicy } from './key-policy.ts';
 import { type Plan, planServices, type ServiceStep } from './plan.ts';
@@ -38,7 +39,22 @@ export function previewOf(
     ...input.keys.slice(0, 1).map(({ location }) => `${location}: import keys with "proconsul apply"`),
     ...planned.problems,
   ];
-  const warnings = withoutFlags([...input.warnings, ...planned.warnings]);
+  const added = new Set(
+    planned.steps.flatMap(({ before, service }) =>
+      before?.Definition.Name === service ? [] : (service ?? []),
+    ),
+  );
+  const unchecked = planned.steps.filter(({ removesChecks }) => removesChecks).map(({ name }) => name);
+  const warnings = [
+    ...unchecked
+      .slice(0, 1)
+      .map(
+        (first) =>
+          `health checks will be removed from ${first}${unchecked.length > 1 ? ` and ${unchecked.length - 1} more` : ''}, because the input lacks them`,
+      ),
+    ...[...added].flatMap((name) => dnsNameWarning(name) ?? []),
+    ...withoutFlags([...input.warnings, ...planned.warnings]),
+  ];
   return { plan: { ...planned, problems }, layouts, warnings, skipped: input.skipped };
 }
 

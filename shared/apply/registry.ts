@@ -104,7 +104,8 @@ export function register(
 /** Fails with 409 if the instance has changed since it was read. */
 export function deregister(send: Send, instance: RegisteredInstance): Promise<string> {
   return followingMove(send, instance, (current) =>
-    send(requestFor(current, 'deregister', { cas: current.Version })),
+    // The servers do not know the version of an agent's own instance.
+    send(requestFor(current, 'deregister', current.Source === 'agent' ? {} : { cas: current.Version })),
   );
 }
 

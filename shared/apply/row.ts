@@ -6,6 +6,7 @@ import { defaultPort, MAX_PORT } from '../catalog/service-ports.ts';
 import { formatDurationNs, parseDurationNs } from '../formats/durations.ts';
 import { EXPECTED_ADDRESS, isHost } from '../instances/address.ts';
 import { identifiedChecks, idOf, withOwner } from '../instances/canonical-definition.ts';
+import { withMovedChecks } from '../instances/check-targets.ts';
 import { quoted } from '../instances/passwords.ts';
 import { parseStatusCodes, withStatusCodes } from '../instances/status-codes.ts';
 import type { CheckDefinition, ServiceDefinition } from '../model/definitions.ts';
@@ -82,16 +83,20 @@ export function rowProblems(row: Row, base?: ServiceDefinition, needsAddress = f
     problems.push({ column: 'address', message: 'an address is required' });
   if (row['check.http'] === '' && !['', before['check.status_codes']].includes(row['check.status_codes']))
     problems.push({ column: 'check.status_codes', message: 'status codes need an HTTP check' });
-  for (const [column, isValid, expected] of RULES) {
-    const cell = row[column];
-    if (cell !== '' && cell !== before[column] && !isValid(cell))
-      problems.push({ column, message: `${quoted(cell)} is not ${expected}` });
+  for (const column of COLUMNS) {
+    const message = ['', before[column]].includes(row[column]) ? undefined : cellProblem(column, row[column]);
+    if (message !== undefined) problems.push({ column, message });
   }
   for (const [key, value] of Object.entries(row.meta)) {
     const message = metadataProblem({ [key]: value }, false, ANY_KEY)?.replace(/^.*'\): /s, '');
     if (message !== undefined) problems.push({ column: `meta.${key}`, message });
   }
   return problems;
+}
+
+export function cellProblem(column: Column, cell: string): string | undefined {
+  const [, , expected] = RULES.find(([name, isValid]) => name === column && !isValid(cell)) ?? [];
+  return expected && `${quoted(cell)} is not ${expected}`;
 }
 
 const RULES: readonly (readonly [Column, isValid: (cell: string) => boolean, expected: string])[] = [
@@ -107,7 +112,7 @@ const RULES: readonly (readonly [Column, isValid: (cell: string) => boolean, exp
   ],
 ];
 
-/** Builds the definition of a valid row. Whatever a row cannot express is taken from `base`. */
+/** Builds the definition of a valid row. Whatever a row cannot express is taken from `base`, whose further checks move. */
 export function definitionOfRow(row: Row, base: ServiceDefinition = { Name: '' }): ServiceDefinition {
   const { Check: _, ...rest } = base;
   const Port = parsePort(row.port);
@@ -122,7 +127,7 @@ export function definitionOfRow(row: Row, base: ServiceDefinition = { Name: '' }
     ...(row.port !== rowOf(base).port && ports),
     Tags: parseTags(row.tags),
     Meta: row.meta,
-    Checks: checksOfRow(row, base),
+    Checks: checksOfRow(row, withMovedChecks(base, { Address: row.address, Port })),
   };
 }
 
@@ -156,7 +161,8 @@ export function parsePort(text: string): number {
   return port <= MAX_PORT ? port : 0;
 }
 
-function parseIntervalNs(text: string): number {
+/** @returns 0 if the text is not a duration */
+export function parseIntervalNs(text: string): number {
   try {
     return parseDurationNs(text.replace(/\s/g, ''));
   } catch {

@@ -13,6 +13,7 @@ export interface SyncProblem {
   readonly status: 'warning' | 'none';
   readonly label: string;
   readonly reason: string;
+  readonly isAgentDown?: true;
 }
 
 /** Returns undefined for an agent that syncs, and before the first response or timeout. */
@@ -79,7 +80,7 @@ function readAgents(response: ApiResponse): ReadonlyMap<string, Fields> | null {
 function problemOf(node: string, agent: Fields | undefined): SyncProblem | undefined {
   if (agent === undefined)
     return unknown('Its agent is not a known member, or the token cannot read its node.');
-  if (agent.status !== 'alive') return unknown(`Agent ${node} does not respond.`);
+  if (agent.status !== 'alive') return { ...unknown(`Agent ${node} does not respond.`), isAgentDown: true };
   if (agent.isSyncRefused === true) return cannotSync(`The servers refuse updates from agent ${node}`);
   return agent.isSyncStalled === true ? cannotSync(`Updates from agent ${node} reach no server`) : undefined;
 }

@@ -3,23 +3,24 @@
 /** An item's searchable fields. `tag:web` searches only the field `tag`. */
 export type Searchable = Readonly<Record<string, readonly string[]>>;
 
+/** A JSON string after a field's name, or a run of characters other than white space. */
+const WORD = /(\w+):("(?:[^"\\]|\\.)*")|\S+/g;
+
 /**
- * Whether the item contains every whitespace-separated word of the filter, ignoring case. A word of the form
- * `field:value` must match in that field.
+ * Whether the item contains every word of the filter, ignoring case. A word of the form `field:value` must match in
+ * that field, and `field:"value"` must equal one of its values.
  */
 export function matchesFilter(filter: string, item: Searchable): boolean {
-  return filter
-    .toLowerCase()
-    .split(/\s+/)
-    .every((word) => word === '' || isFound(word, item));
-}
-
-function isFound(word: string, item: Searchable): boolean {
-  const colon = word.indexOf(':');
-  const field = colon > 0 ? item[word.slice(0, colon)] : undefined;
-  const values = field ?? Object.values(item).flat();
-  const wanted = field === undefined ? word : word.slice(colon + 1);
-  return values.some((value) => value.toLowerCase().includes(wanted));
+  const valuesOf = (field: string) =>
+    Object.hasOwn(item, field.toLowerCase()) ? item[field.toLowerCase()] : undefined;
+  return [...filter.matchAll(WORD)].every(([word, exactField, exact]) => {
+    if (exactField !== undefined)
+      return valuesOf(exactField)?.some((value) => JSON.stringify(value) === exact);
+    const colon = word.indexOf(':');
+    const field = colon > 0 ? valuesOf(word.slice(0, colon)) : undefined;
+    const wanted = word.slice(field === undefined ? 0 : colon + 1).toLowerCase();
+    return (field ?? Object.values(item).flat()).some((value) => value.toLowerCase().includes(wanted));
+  });
 }
 
 /**

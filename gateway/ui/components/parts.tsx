@@ -53,7 +53,11 @@ export function Tags({ tags }: { tags: readonly string[] }) {
     <ul class="tags" aria-label="Tags">
       {tags.map((tag) => (
         <li key={tag}>
-          <button class="plain" type="button" onClick={() => narrow({ filter: `tag:${tag}` })}>
+          <button
+            class="plain"
+            type="button"
+            onClick={() => narrow({ filter: `tag:${JSON.stringify(tag)}` })}
+          >
             {tag}
           </button>
         </li>

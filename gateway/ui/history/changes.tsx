@@ -11,7 +11,7 @@ import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { checkStatus, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { errorIfNoValue, Unread } from '../components/unread.tsx';
-import { pluralize, type Status, timeOf } from '../format.ts';
+import { pluralize, type Status, timeOf, withLocalTimes } from '../format.ts';
 import { kvParts } from '../kv/kv-key.ts';
 import { type Scope, useLive, useScope } from '../scope.ts';
 import { authorOf, type ChangeRow, isTokenChange, keyOf, readChanges } from './history.ts';
@@ -44,6 +44,7 @@ export interface ChangesProps {
 }
 
 export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
+  const nowMs = useScope().clock.nowMs();
   const columns: readonly Column<ChangeRow>[] = [
     { title: 'Time', width: '120px', cell: ({ Time }) => <Timestamp time={Time} /> },
     { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
@@ -55,7 +56,9 @@ export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
         return (
           <>
             <StatusBadge status={statusOf(entry)}>{change}</StatusBadge>
-            <span title={entry.Kind === 'health' ? entry.Detail : detail}>{detail}</span>
+            <span title={entry.Kind === 'health' ? entry.Detail : detail}>
+              {isMaintenanceEntry(entry) ? withLocalTimes(detail, nowMs) : detail}
+            </span>
           </>
         );
       },
@@ -72,7 +75,7 @@ export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
 
 /** Deliberate changes in a narrow column, where long names wrap. */
 export function ChangeList({ items }: Pick<ChangesProps, 'items'>) {
-  const { href } = useScope();
+  const { clock, href } = useScope();
   return (
     <ul class="rows">
       {items.map((row) => {
@@ -92,7 +95,7 @@ export function ChangeList({ items }: Pick<ChangesProps, 'items'>) {
                 )}
                 {row.rollout && ':'} {change}{' '}
                 <span class="quiet">
-                  {detail}
+                  {isMaintenanceEntry(row) ? withLocalTimes(detail, clock.nowMs()) : detail}
                   {row.isFrequent && ' (changes often)'}
                 </span>
               </p>

@@ -3,38 +3,43 @@
 import { useState } from 'preact/hooks';
 import {
   deregister,
+  instanceKey,
   type RegisteredInstance,
+  readOnlyReason,
   type Send,
   setMaintenance,
 } from '../../../shared/apply/registry.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
-import { parseMaintenanceMs } from '../../../shared/model/timed-maintenance.ts';
-import { Dialog } from '../components/dialogs.tsx';
+import { Confirmation } from '../components/confirmation.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
 import { RemovalWarning } from '../consumers/views.tsx';
 import { pluralize } from '../format.ts';
-import { useScope } from '../scope.ts';
+import { draftId, useScope } from '../scope.ts';
+import { StartMaintenance } from './maintenance-dialog.tsx';
+import { instanceDraft } from './registry.ts';
 import type { Writer } from './writer.tsx';
 
 const MAX_NAMED = 5;
-/** The positive durations in hours, minutes and seconds, up to about a year. */
-const DURATION = '(?=.*[1-9])(\\d{1,4}h)?(\\d{1,5}m)?(\\d{1,7}s)?';
 /** With more, the undo plan lists all instances that changed during the deregistration. */
 const MAX_IDS_IN_URL = 200;
 
 interface InstanceActionsProps {
-  /** Writable instances, at least one. */
+  /** At least one, and each writable or on a dead agent. */
   readonly instances: readonly RegisteredInstance[];
   readonly writer: Writer;
   readonly onDone: (isRemoved: boolean) => void;
 }
 
 export function InstanceActions({ instances, writer, onDone }: InstanceActionsProps) {
-  const { confirm } = useScope();
+  const { dc, visit } = useScope();
   const withUndo = useUndoOffer();
-  const [isAskingReason, setAskingReason] = useState(false);
-  const active = instances.filter(({ Maintenance }) => Maintenance === '');
-  const inMaintenance = instances.filter(({ Maintenance }) => Maintenance !== '');
+  // While the dialog is open, instances can leave it, but none joins it, and each keeps the version that was seen.
+  const [chosen, setChosen] = useState<readonly RegisteredInstance[]>();
+  const present = new Set(chosen && instances.map(instanceKey));
+  const doomed = chosen?.filter((instance) => present.has(instanceKey(instance))) ?? [];
+  const writable = instances.filter((instance) => readOnlyReason(instance) === undefined);
+  const active = writable.filter(({ Maintenance }) => Maintenance === '');
+  const inMaintenance = writable.filter(({ Maintenance }) => Maintenance !== '');
   const run = (
     targets: readonly RegisteredInstance[],
     write: (send: Send, instance: RegisteredInstance) => Promise<unknown>,
@@ -47,82 +52,60 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
     onDone(false);
   };
   const remove = (): void => {
-    const hasOwner = instances.some(({ Definition }) => ownerOf(Definition) !== '');
-    const ids = instances.flatMap(({ Definition, Source }) =>
-      Source === 'floating' ? idOf(Definition) : [],
-    );
+    const ids = doomed.flatMap(({ Definition, Source }) => (Source === 'floating' ? idOf(Definition) : []));
     const selectors = [
       ['kind', 'service'],
       ...(ids.length > MAX_IDS_IN_URL ? [] : ids.map((id) => ['id', id])),
     ];
     const removeAll = async (): Promise<string | undefined> => {
       let count = 0;
-      onDone(await run(instances, (send, each) => deregister(send, each).then(() => count++)));
-      return count === 0 ? undefined : `Applied ${count} of ${pluralize(instances.length, 'change')}`;
+      onDone(
+        await run(doomed, (send, each) =>
+          deregister(send, each).then(() => {
+            count++;
+            visit.setDraft(draftId(dc, instanceDraft(each)), undefined);
+          }),
+        ),
+      );
+      return count === 0 ? undefined : `Applied ${count} of ${pluralize(doomed.length, 'change')}`;
     };
-    confirm({
-      title: `Deregister ${pluralize(instances.length, 'instance')}?`,
-      text: `This removes ${namesOf(instances)}.${hasOwner ? ' Instances with an owner return with its next apply.' : ''}`,
-      detail: <RemovalWarning instances={instances} />,
-      verb: 'Deregister',
-      act: () => void (ids.length > 0 ? withUndo(selectors, removeAll) : removeAll()),
-    });
+    void (ids.length > 0 ? withUndo(selectors, removeAll) : removeAll());
   };
+  const text = [
+    `This removes ${namesOf(doomed)}.`,
+    doomed.some(({ Definition }) => ownerOf(Definition) !== '') &&
+      'Instances with an owner return with its next apply.',
+    doomed.some(({ Source }) => Source === 'agent') &&
+      'A dead agent that returns brings back only those in its configuration files.',
+  ];
   return (
     <>
       {active.length > 0 && (
-        <button type="button" disabled={writer.isRunning} onClick={() => setAskingReason(true)}>
-          Start maintenance
-        </button>
+        <StartMaintenance
+          subject={pluralize(active.length, 'instance')}
+          isDisabled={writer.isRunning}
+          start={(reason, forMs) => void maintain(true, reason, forMs)}
+        />
       )}
       {inMaintenance.length > 0 && (
         <button type="button" disabled={writer.isRunning} onClick={() => maintain(false, '')}>
           End maintenance
         </button>
       )}
-      {isAskingReason && (
-        <Dialog
-          title={`Start maintenance for ${pluralize(active.length, 'instance')}`}
-          onClose={(choice, form) => {
-            setAskingReason(false);
-            const duration = String(form.get('for') ?? '');
-            if (choice === 'start')
-              void maintain(
-                true,
-                String(form.get('reason')),
-                duration === '' ? undefined : parseMaintenanceMs(duration),
-              );
-          }}
-        >
-          <p>An instance in maintenance is omitted from DNS responses, and the API reports it as critical.</p>
-          <div class="field">
-            <label for="reason">Reason</label>
-            <input id="reason" name="reason" required maxLength={500} autocomplete="off" />
-          </div>
-          <div class="field">
-            <label for="for">Duration (optional)</label>
-            <input
-              id="for"
-              name="for"
-              pattern={DURATION}
-              placeholder="30m, 2h"
-              title="A duration such as 90s, 30m or 1h30m"
-              autocomplete="off"
-            />
-          </div>
-          <div class="actions">
-            <button class="primary" type="submit" value="start">
-              Start
-            </button>
-            <button type="submit" value="cancel" formNoValidate>
-              Cancel
-            </button>
-          </div>
-        </Dialog>
-      )}
-      <button class="danger" type="button" disabled={writer.isRunning} onClick={remove}>
+      <button class="danger" type="button" disabled={writer.isRunning} onClick={() => setChosen(instances)}>
         Deregister
       </button>
+      {doomed.length > 0 && (
+        <Confirmation
+          title={`Deregister ${pluralize(doomed.length, 'instance')}?`}
+          text={text.filter(Boolean).join(' ')}
+          verb="Deregister"
+          act={remove}
+          close={() => setChosen(undefined)}
+        >
+          <RemovalWarning instances={doomed} />
+        </Confirmation>
+      )}
     </>
   );
 }

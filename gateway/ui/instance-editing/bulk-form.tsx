@@ -2,25 +2,29 @@
 
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { type KeyPolicy, newKeys, readKeyPolicy, refusedKey } from '../../../shared/apply/key-policy.ts';
-import { differences, type Plan, type ServiceStep } from '../../../shared/apply/plan.ts';
+import { differences, type ServicePlan, type ServiceStep } from '../../../shared/apply/plan.ts';
 import { idKey, instanceKey, type RegisteredInstance, register } from '../../../shared/apply/registry.ts';
-import {
-  definitionOfRow,
-  formatTags,
-  parseTags,
-  type Row,
-  rowId,
-  rowOf,
-  rowProblems,
-} from '../../../shared/apply/row.ts';
+import { parseTags } from '../../../shared/apply/row.ts';
 import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import { sleep } from '../../../shared/env.ts';
-import { idOf, ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
+import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import { definitionProblem } from '../../../shared/instances/validation.ts';
+import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { Messages } from '../components/messages.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
-import { cloneOf, retargetedChecks, weightProblem, withWeight } from './edits.ts';
-import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
+import {
+  checkSlots,
+  definitionOf,
+  type Edit,
+  metaOf,
+  type Pairs,
+  pairsOf,
+  problemsOf,
+  warningsOf,
+  withTags,
+} from './edits.ts';
+import { MetaFields, TextField } from './fields.tsx';
 import { PlanPreview } from './plan.tsx';
 import { useSend } from './registry.ts';
 
@@ -30,23 +34,26 @@ const NO_CHANGE = {
   name: '',
   port: '',
   weight: '',
+  warningWeight: '',
   interval: '',
   addTags: '',
   removeTags: '',
   meta: [['', '']] as Pairs,
 };
-type BulkEdit = typeof NO_CHANGE;
+export type BulkEdit = typeof NO_CHANGE;
 
 interface BulkFormProps {
   readonly mode: BulkMode;
+  /** Undefined before the first input. */
+  readonly edit: BulkEdit | undefined;
+  readonly setEdit: (edit: BulkEdit) => void;
   readonly selected: readonly RegisteredInstance[];
   readonly all: readonly RegisteredInstance[];
   readonly apply: (steps: readonly ServiceStep[]) => void;
   readonly close: () => void;
 }
 
-export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
-  const [edit, setEdit] = useState(NO_CHANGE);
+export function BulkForm({ mode, edit = NO_CHANGE, setEdit, selected, all, apply, close }: BulkFormProps) {
   const plan = usePlan(mode, edit, selected, all);
   const field = (name: Exclude<keyof BulkEdit, 'meta'>, label: string, placeholder = 'Unchanged') => (
     <TextField
@@ -70,8 +77,11 @@ export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
       <div class="field-row">
         {field('name', 'Service name')}
         {field('port', 'Port')}
+        {field('interval', 'Interval of network checks')}
+      </div>
+      <div class="field-row">
         {field('weight', 'Weight')}
-        {field('interval', 'Check interval')}
+        {field('warningWeight', 'Weight with a warning')}
       </div>
       <div class="field-row">
         {field('addTags', 'Add tags', 'Separated by commas')}
@@ -82,6 +92,7 @@ export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
         pairs={edit.meta}
         change={(meta) => setEdit({ ...edit, meta })}
       />
+      <Messages title="Warnings" status="warning" lines={plan?.warnings ?? []} />
       {plan !== undefined && <PlanPreview plan={plan} apply={() => apply(plan.steps)} />}
       {plan === undefined && edit !== NO_CHANGE && (
         <p class="quiet" role="status">
@@ -102,7 +113,7 @@ function usePlan(
   edit: BulkEdit,
   selected: readonly RegisteredInstance[],
   all: readonly RegisteredInstance[],
-): Plan<ServiceStep> | undefined {
+): ServicePlan | undefined {
   const { clock } = useScope();
   // Health changes replace and reorder the instances, and must not restart the planning.
   const versions = useMemo(
@@ -115,7 +126,7 @@ function usePlan(
   );
   const send = useSend();
   const input = useMemo(() => ({ mode, edit }), [mode, edit, versions, mode === 'Clone' && all.length]);
-  const [result, setResult] = useState<{ input: unknown; plan: Plan<ServiceStep> }>();
+  const [result, setResult] = useState<{ input: unknown; plan: ServicePlan }>();
   useEffect(() => {
     let isCurrent = edit !== NO_CHANGE;
     const run = async () => {
@@ -144,27 +155,28 @@ function* planBulk(
   selected: readonly RegisteredInstance[],
   all: readonly RegisteredInstance[],
   keyPolicy: KeyPolicy | undefined,
-): Generator<void, Plan<ServiceStep>> {
+): Generator<void, ServicePlan> {
   const isClone = mode === 'Clone';
   const taken = new Set(all.map(idKey));
   const problems = new Set<string>();
-  const weight = edit.weight.trim();
-  const badWeight = weightProblem(weight);
-  if (badWeight !== undefined) problems.add(`weight: ${badWeight}`);
+  const warnings: string[] = [];
+  if (
+    edit.interval.trim() &&
+    !selected.some(({ Definition }) => checkSlots(Definition).some(({ check }) => check))
+  )
+    problems.add('interval: no selected instance has a network check');
   const stepsOf = (instance: RegisteredInstance): ServiceStep[] => {
     const { Definition: base } = instance;
-    const row = { ...editedRow(rowOf(base), edit), ...(isClone && { id: '' }) };
-    const name = rowId(row);
-    for (const { column, message } of rowProblems(row, base)) problems.add(`${column}: ${message}`);
+    const own = editOf(base, edit, isClone);
+    const definition = definitionOf(own, isClone);
+    const name = idOf(definition);
+    for (const { column, message } of problemsOf(own, false))
+      problems.add(`${column.replace(/^check\..*\./s, '')}: ${message}`);
     if (isClone && taken.has(name.toLowerCase()))
       problems.add(`${name} is already in use; choose another name or port`);
-    if (isClone && row.address === '') problems.add(`${idOf(base)} has no address of its own`);
+    if (isClone && !base.Address) problems.add(`${idOf(base)} has no address of its own`);
     taken.add(name.toLowerCase());
     if (problems.size > 0) return [];
-    const weighted = withWeight(base, weight);
-    const definition = isClone
-      ? definitionOfRow(row, cloneOf(weighted, name))
-      : withOwner(definitionOfRow(row, weighted), ownerOf(base));
     const problem = definitionProblem(definition);
     if (problem !== undefined) problems.add(`${name}: ${problem}`);
     const present = isClone ? undefined : instance;
@@ -172,6 +184,7 @@ function* planBulk(
     if (refused) problems.add(`meta.${refused.key}: ${refused.reason}`);
     const details = differences(base, definition);
     if (details.length === 0) return [];
+    for (const text of warningsOf(own, isClone)) warnings.push(`${name}: ${text}`);
     return [
       {
         action: isClone ? 'add' : 'change',
@@ -187,20 +200,26 @@ function* planBulk(
     if (at > 0) yield;
     steps.push(...selected.slice(at, at + SLICE_SIZE).flatMap(stepsOf));
   }
-  return { steps, unchanged: selected.length - steps.length, problems: [...problems] };
+  return { steps, unchanged: selected.length - steps.length, problems: [...problems], warnings };
 }
 
-function editedRow(before: Row, edit: BulkEdit): Row {
-  const meta = metaOf(edit.meta);
-  const tags = new Set([...parseTags(before.tags), ...parseTags(edit.addTags)]);
-  for (const tag of parseTags(edit.removeTags)) tags.delete(tag);
-  const row = {
-    ...before,
-    name: edit.name.trim() || before.name,
-    port: edit.port.trim() || before.port,
-    'check.interval': edit.interval.trim() || before['check.interval'],
-    tags: formatTags([...tags]),
-    meta: Object.fromEntries(Object.entries({ ...before.meta, ...meta }).filter(([key]) => meta[key] !== '')),
+function editOf(base: ServiceDefinition, bulk: BulkEdit, isClone: boolean): Edit {
+  const { addTags, removeTags, interval, meta: pairs, ...plain } = bulk;
+  const intervals = checkSlots(base).flatMap(
+    ({ name, check }): Pairs => (check ? [[`${name}.interval`, interval]] : []),
+  );
+  const meta = metaOf(pairs);
+  return {
+    base,
+    fields: {
+      ...Object.fromEntries(
+        [...Object.entries(plain), ...intervals].filter(([, text]) => text.trim() !== ''),
+      ),
+      ...(isClone && { id: '' }),
+      tags: withTags(base, parseTags(addTags), parseTags(removeTags)),
+    },
+    meta: [...pairsOf(base), ...Object.entries(meta)].filter(
+      ([key], at, all) => meta[key] !== '' && all.findLastIndex(([other]) => other === key) === at,
+    ),
   };
-  return { ...row, ...retargetedChecks(before, row) };
 }

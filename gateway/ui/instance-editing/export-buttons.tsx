@@ -5,39 +5,37 @@ import type { RegisteredInstance } from '../../../shared/apply/registry.ts';
 import { writeCsv } from '../../../shared/apply/tables/csv.ts';
 import { fileForm } from '../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { ConfirmButton } from '../components/confirmation.tsx';
 import { download } from '../components/download.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 
 export function ExportButtons({ instances }: { instances: readonly RegisteredInstance[] }) {
-  const { announce, clock, confirm } = useScope();
-  const exportAs = (fileName: string, write: (definitions: readonly ServiceDefinition[]) => string): void => {
-    const definitions = instances.flatMap((instance) =>
-      obstacleOf(instance) === undefined ? instance.Definition : [],
-    );
+  const { announce, clock } = useScope();
+  const definitions = instances.flatMap((instance) =>
+    obstacleOf(instance) === undefined ? instance.Definition : [],
+  );
+  return Object.entries({ CSV: writeCsv, JSON: writeJson }).map(([format, write]) => {
     const act = (): void => {
-      download(clock, fileName, write(definitions));
+      download(clock, `instances.${format.toLowerCase()}`, write(definitions));
       announce(`Exported ${pluralize(definitions.length, 'instance')}`);
     };
-    if (definitions.length === instances.length) act();
-    else
-      confirm({
-        title: `Export ${definitions.length} of ${pluralize(instances.length, 'instance')}?`,
-        text: `The others could not be imported again. For example: ${instances.map(obstacleOf).find(Boolean)}`,
-        verb: 'Export',
-        act,
-      });
-  };
-  return (
-    <>
-      <button type="button" onClick={() => exportAs('instances.csv', writeCsv)}>
-        Export CSV
+    return definitions.length === instances.length ? (
+      <button key={format} type="button" onClick={act}>
+        Export {format}
       </button>
-      <button type="button" onClick={() => exportAs('instances.json', writeJson)}>
-        Export JSON
-      </button>
-    </>
-  );
+    ) : (
+      <ConfirmButton
+        key={format}
+        class=""
+        label={`Export ${format}`}
+        title={`Export ${definitions.length} of ${pluralize(instances.length, 'instance')}?`}
+        text={`The others could not be imported again. For example: ${instances.map(obstacleOf).find(Boolean)}`}
+        verb="Export"
+        act={act}
+      />
+    );
+  });
 }
 
 function writeJson(definitions: readonly ServiceDefinition[]): string {

@@ -1,6 +1,7 @@
 /** Form fields of the instance pages. */
 
-import { useId } from 'preact/hooks';
+import { useId, useRef } from 'preact/hooks';
+import type { Pairs } from './edits.ts';
 
 interface TextFieldProps {
   readonly label: string;
@@ -57,15 +58,6 @@ export function SelectField({ label, change, options, ...select }: SelectFieldPr
   );
 }
 
-export type Pairs = readonly (readonly [key: string, value: string])[];
-
-/** Ignores pairs that were left blank. */
-export function metaOf(pairs: Pairs): Record<string, string> {
-  return Object.fromEntries(
-    pairs.filter((pair) => pair.join('') !== '').map(([key, value]) => [key.trim(), value]),
-  );
-}
-
 export function MetaFields({
   legend,
   pairs,
@@ -87,12 +79,10 @@ export function MetaFields({
             spellcheck={false}
             onInput={(event) => change(pairs.with(at, [event.currentTarget.value, value]))}
           />
-          <input
-            aria-label={`Value of ${key || `key ${at + 1}`}`}
-            placeholder="value"
+          <MetaValue
+            label={`Value of ${key || `key ${at + 1}`}`}
             value={value}
-            spellcheck={false}
-            onInput={(event) => change(pairs.with(at, [key, event.currentTarget.value]))}
+            change={(text) => change(pairs.with(at, [key, text]))}
           />
           <button
             type="button"
@@ -108,4 +98,19 @@ export function MetaFields({
       </button>
     </fieldset>
   );
+}
+
+/** An input would remove line breaks, and a text area turns CRLF into LF. */
+function MetaValue({ label, value, change }: Pick<TextFieldProps, 'label' | 'value' | 'change'>) {
+  const lineBreak = useRef<string>(undefined);
+  lineBreak.current = /\r\n?|\n/.exec(value)?.[0] ?? lineBreak.current;
+  const props = {
+    'aria-label': label,
+    placeholder: 'value',
+    value: value.replace(/\r\n?/g, '\n'),
+    spellcheck: false,
+    onInput: ({ currentTarget }: { currentTarget: { value: string } }) =>
+      change(currentTarget.value.replaceAll('\n', lineBreak.current ?? '')),
+  };
+  return lineBreak.current === undefined ? <input {...props} /> : <textarea rows={3} {...props} />;
 }

@@ -1,36 +1,36 @@
 /** The form that adds, clones or edits one instance. */
 
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { newKeys, readKeyPolicy, refusedKey } from '../../../shared/apply/key-policy.ts';
-import { differences } from '../../../shared/apply/plan.ts';
 import {
   instanceKey,
   type RegisteredInstance,
   readInstances,
   register,
+  statusOf,
 } from '../../../shared/apply/registry.ts';
-import {
-  type CellProblem,
-  COLUMNS,
-  type Column,
-  DEFAULT_INTERVAL,
-  definitionOfRow,
-  type Row,
-  rowId,
-  rowOf,
-  rowProblems,
-} from '../../../shared/apply/row.ts';
+import { type CellProblem, DEFAULT_INTERVAL } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { isOutcomeUnknown } from '../../../shared/http/write-outcome.ts';
-import { ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
+import { changedFields, idOf, ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
 import { definitionProblem } from '../../../shared/instances/validation.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { ApiError } from '../api.ts';
+import { Conflict, type ConflictField } from '../components/conflict.tsx';
 import { Messages } from '../components/messages.tsx';
-import { useScope } from '../scope.ts';
-import { cloneOf, mergeRows, retargetedChecks, weightOf, weightProblem, withWeight } from './edits.ts';
-import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
-import { useSend } from './registry.ts';
+import { useDraft, useScope } from '../scope.ts';
+import {
+  checkSlots,
+  definitionOf,
+  type Edit,
+  pairsOf,
+  problemsOf,
+  rebased,
+  shownFields,
+  warningsOf,
+} from './edits.ts';
+import { MetaFields, TextField } from './fields.tsx';
+import { instanceDraft, useSend } from './registry.ts';
 
 interface InstanceFormProps {
   /** Supplies the initial values and the fields that the form does not show. Ignored after the first input. */
@@ -42,65 +42,58 @@ interface InstanceFormProps {
 export function InstanceForm({ template, editing }: InstanceFormProps) {
   const { announce, go, href } = useScope();
   const send = useSend();
-  const [base, setBase] = useState(template);
-  const [typed, setTyped] = useState<Partial<Record<Column, string>>>({});
-  const [typedPairs, setPairs] = useState<Pairs>();
-  const [typedWeight, setWeight] = useState<string>();
+  const isNew = editing === undefined;
+  const [draft, setDraft] = useDraft<Edit>(
+    editing ? instanceDraft(editing) : `new instance ${idOf(template)}`,
+  );
   const [problems, setProblems] = useState<readonly CellProblem[]>([]);
   const [isInDoubt, setInDoubt] = useState(false);
-  const [conflict, setConflict] = useState<ServiceDefinition>();
+  const [theirs, setTheirs] = useState<ServiceDefinition>();
   const [isSaving, setSaving] = useState(false);
-  const before = rowOf(base);
-  const isUntouched =
-    Object.keys(typed).length === 0 && typedPairs === undefined && typedWeight === undefined;
-  // The first template may come from the response cache and be outdated.
-  useLayoutEffect(() => {
-    if (isUntouched) setBase(template);
-  }, [isUntouched, template]);
-  const pairs = typedPairs ?? Object.entries(before.meta);
-  const trimmed = Object.fromEntries(Object.entries(typed).map(([column, cell]) => [column, cell.trim()]));
-  const row: Row = {
-    ...before,
-    ...(!editing && { id: '' }),
-    ...retargetedChecks(before, { ...before, ...trimmed }),
-    ...trimmed,
-    meta: metaOf(pairs),
+  const base = draft?.base ?? template;
+  const blank: Edit = { base, fields: isNew ? { id: '' } : {} };
+  const edit = draft ?? blank;
+  const change = (next: Edit): void => {
+    const contentOf = (each: Edit) => JSON.stringify([shownFields(each), each.meta ?? pairsOf(base)]);
+    setDraft(contentOf(next) === contentOf(blank) ? undefined : next);
   };
-  const id = rowId(row);
-  const weight = typedWeight === undefined ? '' : typedWeight.trim() || '1';
+  const shown = shownFields(edit);
+  const mine = definitionOf(edit, isNew);
+  const id = idOf(mine);
   const listUrl = (service: string): string =>
     `${href('instances')}${service && `?service=${encodeURIComponent(service)}`}`;
+  const finish = (): void => {
+    setDraft(undefined);
+    announce(`Saved ${id}`);
+    go(listUrl(mine.Name));
+  };
 
-  const save = async (): Promise<void> => {
+  const save = async (retries = 1): Promise<void> => {
     const namesakes = await readInstances(send, id);
-    const current = editing && namesakes.find((each) => instanceKey(each) === instanceKey(editing));
-    if (editing && !current) throw new Error('The instance has been deregistered.');
-    if (!editing && namesakes.length > 0)
-      return setProblems([{ column: 'id', message: `${id} is already registered` }]);
+    const current = isNew
+      ? namesakes[0]
+      : namesakes.find((each) => instanceKey(each) === instanceKey(editing));
+    // An earlier attempt, whose response was lost, may have succeeded.
+    if (current && (!isNew || isInDoubt) && isSame(mine, current.Definition)) return finish();
+    if (isNew && current) return setProblems([{ column: 'id', message: `${id} is already registered` }]);
+    if (!isNew && !current) throw new Error('The instance has been deregistered.');
     // Definitions are compared instead of versions, which also change with maintenance and failover.
-    if (current && differences(base, current.Definition).length > 0) return setConflict(current.Definition);
-    const weighted = withWeight(base, weight);
-    const definition = current
-      ? withOwner(definitionOfRow(row, weighted), ownerOf(current.Definition))
-      : definitionOfRow(row, cloneOf(weighted, id));
+    if (current && !isSame(base, current.Definition)) return setTheirs(current.Definition);
+    const definition = current ? withOwner(mine, ownerOf(current.Definition)) : mine;
     const problem = definitionProblem(definition);
     if (problem !== undefined) throw new Error(problem);
     const refused =
       newKeys(definition, current).length > 0 && refusedKey(await readKeyPolicy(send), definition, current);
     if (refused) return setProblems([{ column: `meta.${refused.key}`, message: refused.reason }]);
-    await register(send, definition, current).catch((error: unknown) => {
+    await register(send, definition, current).then(finish, (error: unknown) => {
+      if (statusOf(error) === 409 && retries > 0) return save(retries - 1);
       setInDoubt(error instanceof ApiError && isOutcomeUnknown(error.status, error.message));
       throw error;
     });
-    announce(`Saved ${id}`);
-    go(listUrl(row.name));
   };
   const onSubmit = async (event: Event): Promise<void> => {
     event.preventDefault();
-    const found = [...rowProblems(row, base), ...duplicateKeys(pairs)];
-    if (row.address === '' && !editing) found.push({ column: 'address', message: 'an address is required' });
-    const message = weightProblem(weight);
-    if (message !== undefined) found.push({ column: 'weight', message });
+    const found = problemsOf(edit, isNew);
     setProblems(found);
     setInDoubt(false);
     if (found.length > 0) return;
@@ -108,26 +101,22 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
     await save().catch((error) => setProblems([{ column: '', message: messageOf(error) }]));
     setSaving(false);
   };
-  const rebase = (theirs: ServiceDefinition, mine: Row): void => {
-    const { meta, ...cells } = mergeRows(before, mine, rowOf(theirs));
-    if (mine === before || Number(weight) === weightOf(base)) setWeight(undefined);
-    setBase(theirs);
-    setTyped(cells);
-    setPairs(Object.entries(meta));
-    setConflict(undefined);
+  const resolve = (next: Edit | undefined): void => {
+    setDraft(next);
+    setTheirs(undefined);
   };
-  const field = (column: Column, label: string, placeholder = '') => (
+  const field = (name: string, label: string, placeholder = '') => (
     <TextField
       label={label}
-      name={column}
-      value={typed[column] ?? row[column]}
+      name={name}
+      value={shown[name] ?? ''}
       placeholder={placeholder}
-      isReadOnly={column === 'id' && editing !== undefined}
-      problem={problems.find((each) => each.column === column)?.message}
-      change={(value) => setTyped({ ...typed, [column]: value })}
+      isReadOnly={name === 'id' && !isNew}
+      problem={problems.find(({ column }) => column === name)?.message}
+      change={(value) => change({ ...edit, fields: { ...edit.fields, [name]: value } })}
     />
   );
-  const general = problems.filter(({ column }) => ![...COLUMNS, 'weight'].some((known) => known === column));
+  const merged = theirs && rebased(edit, theirs);
   return (
     <form class="card instance-form" onSubmit={onSubmit}>
       <div class="field-row">
@@ -137,50 +126,54 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       <div class="field-row">
         {field('address', 'Address', 'Host name or IP address')}
         {field('port', 'Port')}
-        <TextField
-          label="Weight (share of traffic)"
-          name="weight"
-          value={typedWeight ?? String(weightOf(base))}
-          placeholder="1"
-          problem={problems.find(({ column }) => column === 'weight')?.message}
-          change={setWeight}
-        />
+      </div>
+      <div class="field-row">
+        {field('weight', 'Weight (share of traffic)', '1')}
+        {field('warningWeight', 'Weight with a warning', '1')}
       </div>
       {field('tags', 'Tags', 'Separated by commas')}
-      <MetaFields legend="Meta" pairs={pairs} change={setPairs} />
-      <div class="field-row">
-        {field('check.http', 'HTTP check', 'http://host:port/path')}
-        {field('check.status_codes', 'Passing status codes', 'Any 2xx')}
-      </div>
-      <div class="field-row">
-        {field('check.tcp', 'TCP check', 'host:port')}
-        {field('check.interval', 'Check interval', DEFAULT_INTERVAL)}
-      </div>
+      <MetaFields
+        legend="Meta"
+        pairs={edit.meta ?? pairsOf(base)}
+        change={(meta) => change({ ...edit, meta })}
+      />
+      {checkSlots(base).map(({ name, kind, check }) => (
+        <fieldset key={name} class="field-row check-fields" aria-label={`${kind} check ${check?.Name ?? ''}`}>
+          {field(
+            `${name}.target`,
+            `${kind} check${check?.Name ? ` “${check.Name}”` : ''}`,
+            check ? 'Removed when you save' : kind === 'HTTP' ? 'http://host:port/path' : 'host:port',
+          )}
+          {field(`${name}.interval`, 'Interval', DEFAULT_INTERVAL)}
+          {kind === 'HTTP' && field(`${name}.status_codes`, 'Passing status codes', 'Any 2xx')}
+        </fieldset>
+      ))}
+      <Messages title="Warnings" status="warning" lines={warningsOf(edit, isNew)} />
       <Messages
         title={isInDoubt ? 'Possibly not saved' : 'Not saved'}
-        lines={general.map(({ column, message }) => (column ? `${column}: ${message}` : message))}
+        lines={problems.flatMap(({ column, message }) =>
+          column in shown ? [] : column ? `${column}: ${message}` : message,
+        )}
       />
-      {conflict && (
-        <Messages
-          status="warning"
-          title="Not saved: the instance changed while you were editing"
-          lines={differences(base, conflict)}
+      {theirs && (
+        <Conflict
+          event="the instance was changed"
+          fields={conflictFields(base, theirs, mine)}
+          choices={{
+            'Merge changes': merged && (() => resolve(merged)),
+            'Discard my changes': () => resolve(undefined),
+          }}
         >
-          <div class="actions">
-            <button type="button" onClick={() => rebase(conflict, row)}>
-              Merge changes
-            </button>
-            <button type="button" onClick={() => rebase(conflict, before)}>
-              Discard my changes
-            </button>
-          </div>
-        </Messages>
+          {merged
+            ? 'Merging keeps both sets of changes, and yours where they collide.'
+            : 'They replaced a check that you changed. Undo that change to merge the others.'}
+        </Conflict>
       )}
       <div class="actions">
         <button class="primary" type="submit" disabled={isSaving}>
-          {editing ? 'Save' : 'Register'}
+          {isNew ? 'Register' : 'Save'}
         </button>
-        <a class="button" href={listUrl(base.Name)}>
+        <a class="button" href={listUrl(base.Name)} onClick={() => setDraft(undefined)}>
           Cancel
         </a>
         {base.ID !== undefined && <p class="quiet">Settings that this form does not show are kept.</p>}
@@ -189,9 +182,18 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
   );
 }
 
-function duplicateKeys(pairs: Pairs): CellProblem[] {
-  return pairs
-    .map(([key]) => key.trim())
-    .filter((key, at, keys) => key !== '' && keys.indexOf(key) < at)
-    .map((key) => ({ column: `meta.${key}`, message: 'duplicate key' }));
+function isSame(a: ServiceDefinition, b: ServiceDefinition): boolean {
+  return changedFields(a, b).length === 0;
+}
+
+function conflictFields(
+  base: ServiceDefinition,
+  theirs: ServiceDefinition,
+  mine: ServiceDefinition,
+): ConflictField[] {
+  const fields = new Map<string, ConflictField>();
+  for (const [side, definition] of Object.entries({ theirs, mine }))
+    for (const { path, from = '', to = '' } of changedFields(base, definition))
+      fields.set(path, { name: path, base: from, theirs: from, mine: from, ...fields.get(path), [side]: to });
+  return [...fields.values()];
 }

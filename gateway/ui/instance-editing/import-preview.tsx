@@ -1,15 +1,15 @@
 /** Parses the input of the import page, and plans it again whenever a column's field changes. */
 
-import { useMemo, useState } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import { MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
 import { type KeyPolicy, readKeyPolicy } from '../../../shared/apply/key-policy.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import type * as Previews from '../../../shared/apply/preview.ts';
 import type { ParsedFile } from '../../../shared/apply/readers.ts';
 import { type RegisteredInstance, readInstances, type Send } from '../../../shared/apply/registry.ts';
-import type { TableOptions } from '../../../shared/apply/tables/options.ts';
 import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { Messages } from '../components/messages.tsx';
+import { type Choices, optionsFor } from './import-choices.ts';
 import { PlanPreview } from './plan.tsx';
 import { TablePreview } from './table-preview.tsx';
 
@@ -27,8 +27,6 @@ export interface ParsedSource {
   readonly keyPolicy: KeyPolicy;
   readonly previews: typeof Previews;
 }
-
-const DEFAULT_OPTIONS: TableOptions = { otherColumns: 'guess' };
 
 export async function parseSource(
   { text, files, encoding, sheet }: Source,
@@ -55,15 +53,20 @@ export async function parseSource(
   };
 }
 
-export function ImportPreview({
-  parsed,
-  apply,
-}: {
-  parsed: ParsedSource;
-  apply: (steps: readonly ServiceStep[]) => void;
-}) {
+interface ImportPreviewProps {
+  readonly parsed: ParsedSource;
+  /** By the table's name. */
+  readonly choices: ReadonlyMap<string, Choices>;
+  readonly choose: (choices: Choices) => void;
+  readonly apply: (steps: readonly ServiceStep[]) => void;
+}
+
+export function ImportPreview({ parsed, choices, choose, apply }: ImportPreviewProps) {
   const { files, instances, keyPolicy, previews } = parsed;
-  const [options, setOptions] = useState(() => files.map(() => DEFAULT_OPTIONS));
+  const options = useMemo(
+    () => files.map(({ table }) => (table ? optionsFor(table, choices.get(table.name)) : {})),
+    [files, choices],
+  );
   const { plan, layouts, warnings, skipped } = useMemo(
     () => previews.previewOf(files, options, instances, keyPolicy),
     [previews, files, instances, keyPolicy, options],
@@ -72,11 +75,17 @@ export function ImportPreview({
     <>
       {files.map(({ table }, at) => {
         const layout = layouts[at];
-        const own = options[at] ?? DEFAULT_OPTIONS;
-        const change = (changed: TableOptions): void => setOptions(options.with(at, changed));
         return (
           table &&
-          layout && <TablePreview key={at} table={table} layout={layout} options={own} change={change} />
+          layout && (
+            <TablePreview
+              key={at}
+              table={table}
+              layout={layout}
+              options={options[at] ?? {}}
+              change={(changed) => choose({ table, options: changed })}
+            />
+          )
         );
       })}
       <Messages title="Warnings" status="warning" lines={warnings} />

@@ -1,13 +1,14 @@
 /** Imports instances from files or pasted cells, with the planner of `proconsul apply`. */
 
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { COLUMNS } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { Messages } from '../components/messages.tsx';
 import { PageHead } from '../components/parts.tsx';
-import { useScope } from '../scope.ts';
+import { useDraft, useScope } from '../scope.ts';
 import { SelectField } from './fields.tsx';
+import type { Choices } from './import-choices.ts';
 import { ImportPreview, type ParsedSource, parseSource, type Source } from './import-preview.tsx';
 import { useSend } from './registry.ts';
 import { useWriter } from './writer.tsx';
@@ -19,11 +20,29 @@ const ENCODINGS = [
 ] as const;
 const EXAMPLE = 'name,address,port,tags,meta.team\nnode-exporter,10.0.0.21,9100,metrics,storage';
 
+interface ImportDraft {
+  readonly source: Source;
+  /** By the table's name. */
+  readonly choices: ReadonlyMap<string, Choices>;
+}
+
+const EMPTY: ImportDraft = {
+  source: { text: '', files: [], encoding: 'utf-8', sheet: '' },
+  choices: new Map(),
+};
+
 export function ImportPage() {
   const { go, href } = useScope();
   const send = useSend();
   const writer = useWriter();
-  const [source, setSource] = useState<Source>({ text: '', files: [], encoding: 'utf-8', sheet: '' });
+  const [draft = EMPTY, setDraft] = useDraft<ImportDraft>('import of instances');
+  const { source, choices } = draft;
+  const setSource = (next: Source): void => setDraft({ ...draft, source: next });
+  // Without cells there is nothing to lose.
+  useEffect(
+    () => () => setDraft((last) => (last?.source.text || last?.source.files.length ? last : undefined)),
+    [],
+  );
   const [preview, setPreview] = useState<{
     readonly source: Source;
     readonly result: ParsedSource | string;
@@ -43,7 +62,9 @@ export function ImportPage() {
       : [];
   const apply = async (steps: readonly ServiceStep[]): Promise<void> => {
     setPreview(undefined);
-    if (await writer.run(steps)) go(href('instances'));
+    if (!(await writer.run(steps))) return;
+    setDraft(undefined);
+    go(href('instances'));
   };
   return (
     <>
@@ -78,6 +99,9 @@ export function ImportPage() {
                 setSource({ ...source, sheet: '', files: [...(event.currentTarget.files ?? [])] })
               }
             />
+            {source.files.length > 0 && (
+              <p class="quiet">Chosen: {source.files.map(({ name }) => name).join(', ')}</p>
+            )}
           </div>
           <SelectField
             label="File encoding"
@@ -103,11 +127,21 @@ export function ImportPage() {
           >
             Preview
           </button>
+          <a class="button" href={href('instances')} onClick={() => setDraft(undefined)}>
+            Cancel
+          </a>
         </div>
       </form>
       {writer.status}
       {typeof result === 'string' && <Messages title="Cannot read the input" lines={[result]} />}
-      {typeof result === 'object' && <ImportPreview parsed={result} apply={apply} />}
+      {typeof result === 'object' && (
+        <ImportPreview
+          parsed={result}
+          choices={choices}
+          choose={(next) => setDraft({ source, choices: new Map(choices).set(next.table.name, next) })}
+          apply={apply}
+        />
+      )}
     </>
   );
 }

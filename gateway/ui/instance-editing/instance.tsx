@@ -2,15 +2,17 @@
 
 import { useMemo } from 'preact/hooks';
 import { type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
-import { fileForm, idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
+import { failureReason } from '../../../shared/health/output-summary.ts';
+import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { Mistakes } from '../catalog/mistakes.tsx';
 import { useSyncProblems } from '../catalog/sync-problems.tsx';
-import { EmptyState, Loaded, Note, PageHead } from '../components/parts.tsx';
+import { EmptyState, Loaded, Note, PageHead, StatusBadge, stateName } from '../components/parts.tsx';
 import { Scroll } from '../components/scroll.tsx';
 import { LastChanges } from '../history/changes.tsx';
 import { useScope } from '../scope.ts';
 import { InstanceActions } from './actions.tsx';
-import { maintenanceOf } from './cells.ts';
+import { useIsGateway } from './agent-access.ts';
+import { maintenanceOf, stateOf } from './cells.ts';
 import { InstanceForm } from './form.tsx';
 import { MaintenanceNote } from './maintenance.tsx';
 import { instancePath, useInstances } from './registry.ts';
@@ -32,14 +34,21 @@ export function InstancePage({ id, node, isClone }: InstancePageProps) {
   const last = useMemo(() => ({ current }), [call]);
   last.current = current ?? last.current;
   const instance = last.current;
+  const syncProblemOf = useSyncProblems();
+  const syncProblem = instance && syncProblemOf(instance.Node, id, instance.Source !== 'catalog');
+  const isGateway = useIsGateway();
+  const isOrphan = instance?.Source === 'agent' && syncProblem?.isAgentDown === true;
+  const isWritable = current !== undefined && readOnlyReason(current) === undefined;
   return (
     <>
       <PageHead title={isClone ? `Clone ${id}` : id}>
-        {current && !isClone && readOnlyReason(current) === undefined && (
+        {current && !isClone && (isWritable || (isOrphan && isGateway)) && (
           <div class="actions">
-            <a class="button" href={href('instances', 'clone', ...instancePath(current))}>
-              Clone
-            </a>
+            {isWritable && (
+              <a class="button" href={href('instances', 'clone', ...instancePath(current))}>
+                Clone
+              </a>
+            )}
             <InstanceActions
               instances={[current]}
               writer={writer}
@@ -60,7 +69,21 @@ export function InstancePage({ id, node, isClone }: InstancePageProps) {
               {current === undefined && (
                 <Note status="warning" title="This instance is no longer registered" />
               )}
-              <Details instance={instance} isClone={isClone} />
+              {current && !isClone && <Health instance={current} />}
+              {syncProblem && !isClone && (
+                <Note status={syncProblem.status} title={syncProblem.label}>
+                  {syncProblem.reason}
+                </Note>
+              )}
+              <Details
+                instance={instance}
+                isClone={isClone}
+                reason={
+                  isOrphan
+                    ? `Its agent ${instance.Node} is down. It can only be deregistered${isGateway ? '' : ', through a gateway'}.`
+                    : readOnlyReason(instance)
+                }
+              />
             </>
           )
         }
@@ -69,19 +92,31 @@ export function InstancePage({ id, node, isClone }: InstancePageProps) {
   );
 }
 
-function Details({ instance, isClone }: { instance: RegisteredInstance; isClone: boolean }) {
+function Health({ instance }: { instance: RegisteredInstance }) {
+  const state = stateOf(instance);
+  return (
+    <p class="summary">
+      <StatusBadge status={state}>{stateName(state)}</StatusBadge>
+      {instance.FailingOutput !== undefined && (
+        <span class="mono">{failureReason(instance.FailingOutput)}</span>
+      )}
+    </p>
+  );
+}
+
+interface DetailsProps {
+  readonly instance: RegisteredInstance;
+  readonly isClone: boolean;
+  /** Why it is read-only. */
+  readonly reason: string | undefined;
+}
+
+function Details({ instance, isClone, reason }: DetailsProps) {
   const { Definition, IsRedacted } = instance;
-  const reason = readOnlyReason(instance);
   const owner = ownerOf(Definition);
-  const syncProblem = useSyncProblems()(instance.Node, idOf(Definition), instance.Source !== 'catalog');
   if (isClone && reason === undefined) return <InstanceForm template={Definition} />;
   return (
     <>
-      {syncProblem && (
-        <Note status={syncProblem.status} title={syncProblem.label}>
-          {syncProblem.reason}
-        </Note>
-      )}
       <Mistakes of={instance} />
       {maintenanceOf(instance) !== '' && <MaintenanceNote instance={instance} />}
       {owner !== '' && (

@@ -1,6 +1,6 @@
 /** The instances of all services, with Meta columns and actions for a selection. */
 
-import { useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
@@ -14,9 +14,10 @@ import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags, Until } fro
 import { type Column, Table } from '../components/table.tsx';
 import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { pluralize } from '../format.ts';
-import { useScope } from '../scope.ts';
+import { useDraft, useScope } from '../scope.ts';
 import { InstanceActions } from './actions.tsx';
-import { BulkForm, type BulkMode } from './bulk-form.tsx';
+import { useIsGateway } from './agent-access.ts';
+import { type BulkEdit, BulkForm, type BulkMode } from './bulk-form.tsx';
 import {
   addressOf,
   endOfMaintenance,
@@ -135,20 +136,32 @@ const WEIGHT: Column<RegisteredInstance> = {
   cell: ({ Definition }) => weightOf(Definition),
 };
 
+interface BulkDraft {
+  readonly mode: BulkMode;
+  readonly checked: ReadonlySet<string>;
+  readonly edit: BulkEdit;
+}
+
 function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableProps) {
   const { href } = useScope();
-  const [checked, setChecked] = useState<ReadonlySet<string>>(new Set());
-  const [mode, setMode] = useState<BulkMode>();
+  const [draft, setDraft] = useDraft<BulkDraft>('bulk edit');
+  const [checked, setChecked] = useState(draft?.checked ?? new Set<string>());
+  const [mode, setMode] = useState(draft?.mode);
+  useEffect(() => setDraft((before) => before && mode && { ...before, checked, mode }), [checked, mode]);
   const sorting = useSorting();
   const onsetOf = useMaintenanceOnsets(found);
   const syncProblemOf = useSyncProblems();
-  const writable = useMemo(() => found.filter((instance) => readOnlyReason(instance) === undefined), [found]);
+  const isGateway = useIsGateway();
+  const isSelectable = (instance: RegisteredInstance): boolean =>
+    instance.Source === 'agent'
+      ? isGateway === true &&
+        syncProblemOf(instance.Node, idOf(instance.Definition), true)?.isAgentDown === true
+      : readOnlyReason(instance) === undefined;
+  const selectable = found.filter(isSelectable);
   // Actions never affect rows that the filter hides.
-  const selected = useMemo(
-    () => writable.filter((instance) => checked.has(instanceKey(instance))),
-    [writable, checked],
-  );
-  const isAll = selected.length > 0 && selected.length === writable.length;
+  const selected = selectable.filter((instance) => checked.has(instanceKey(instance)));
+  const editable = selected.filter(({ Source }) => Source !== 'agent');
+  const isAll = selected.length > 0 && selected.length === selectable.length;
   const toggle = (key: string): void =>
     setChecked(
       (before) => new Set(before.has(key) ? [...before].filter((other) => other !== key) : [...before, key]),
@@ -170,7 +183,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
               type="checkbox"
               aria-label={`Select ${id}`}
               title={reason}
-              disabled={reason !== undefined}
+              disabled={!isSelectable(instance)}
               checked={checked.has(key)}
               onChange={() => toggle(key)}
             />
@@ -245,10 +258,10 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
           <input
             type="checkbox"
             name="all"
-            disabled={writable.length === 0}
+            disabled={selectable.length === 0}
             checked={isAll}
             indeterminate={selected.length > 0 && !isAll}
-            onChange={() => setChecked(new Set(isAll ? [] : writable.map(instanceKey)))}
+            onChange={() => setChecked(new Set(isAll ? [] : selectable.map(instanceKey)))}
           />
           {selected.length === 0 ? 'Select all' : `${pluralize(selected.length, 'instance')} selected`}
         </label>
@@ -259,7 +272,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
               <button
                 key={each}
                 type="button"
-                disabled={writer.isRunning}
+                disabled={writer.isRunning || editable.length === 0}
                 aria-expanded={mode === each}
                 onClick={() => setMode(each)}
               >
@@ -270,10 +283,12 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
           </>
         )}
       </div>
-      {mode !== undefined && selected.length > 0 && (
+      {mode !== undefined && (editable.length > 0 || draft !== undefined) && (
         <BulkForm
           mode={mode}
-          selected={selected}
+          edit={draft?.edit}
+          setEdit={(edit) => setDraft({ mode, checked, edit })}
+          selected={editable}
           all={all}
           close={() => setMode(undefined)}
           apply={(steps) => {

@@ -4,6 +4,7 @@ import { useCallback, useEffect, useMemo } from 'preact/hooks';
 import {
   AGENT_DEFINITIONS_PATH,
   CATALOG_DEFINITIONS_PATH,
+  instanceKey,
   mergeInstances,
   type RegisteredInstance,
   type Send,
@@ -73,6 +74,9 @@ export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
 export function instancePath({ Definition, Source, Node }: InstanceDefinition): string[] {
   return Source === 'floating' ? [idOf(Definition)] : [idOf(Definition), Node];
 }
+
+/** The name of the draft of an instance's form. */
+export const instanceDraft = (instance: InstanceDefinition): string => `instance ${instanceKey(instance)}`;
 
 function readDefinitions(response: ApiResponse): InstanceDefinition[] {
   return Object.values(parseJson(response) as Record<string, InstanceDefinition>);

@@ -76,8 +76,8 @@ export function ScrapeConfigPage() {
         )}
         <div class="label-row">
           <p>
-            Add this job to <code>prometheus.yml</code>. Meta keys become labels, and the key <code>job</code>{' '}
-            becomes <code>exported_job</code>.
+            Add this job to <code>prometheus.yml</code>. Meta keys become labels, and <code>job</code> and{' '}
+            <code>service</code> get the prefix <code>exported_</code>.
           </p>
           <Copy text={config} documentName="the configuration">
             Copy configuration
@@ -142,7 +142,8 @@ export function scrapeConfig(
       `        replacement: ${quote(setting('exporter'))}`,
     ],
     rule('__meta_consul_service_metadata_job', 'target_label: exported_job'),
-    '      - regex: __meta_consul_service_metadata_job',
+    rule('__meta_consul_service_metadata_service', 'target_label: exported_service'),
+    '      - regex: __meta_consul_service_metadata_(job|service)',
     '        action: labeldrop',
     '      - regex: __meta_consul_service_metadata_(.+)',
     '        action: labelmap',

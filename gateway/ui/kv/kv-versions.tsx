@@ -95,7 +95,8 @@ export function EnableVersioning({ name, onEnabled }: { name: string; onEnabled:
   const [isAsking, setAsking] = useState(false);
   const [failure, setFailure] = useState<unknown>();
   const folders = [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index + 1)).reverse();
-  const enable = async (prefix: string) => {
+  const [prefix, setPrefix] = useState(folders[0] ?? name);
+  const enable = async () => {
     setFailure(undefined);
     await call({ method: 'PUT', path: `/v1/kv-versioning/${keyPath(prefix)}`, query: { dc } });
     announce(`Versioning is on for ${prefix}`);
@@ -115,9 +116,9 @@ export function EnableVersioning({ name, onEnabled }: { name: string; onEnabled:
       {isAsking && (
         <Dialog
           title="Turn on versioning?"
-          onClose={(choice, form) => {
+          onClose={(choice) => {
             setAsking(false);
-            if (choice === 'yes') enable(String(form.get('prefix'))).catch(setFailure);
+            if (choice === 'yes') enable().catch(setFailure);
           }}
         >
           <p>
@@ -126,10 +127,14 @@ export function EnableVersioning({ name, onEnabled }: { name: string; onEnabled:
           </p>
           <div class="field">
             <label for="prefix">For all keys that start with</label>
-            <select id="prefix" name="prefix">
-              {[...new Set([...folders, name])].map((prefix) => (
-                <option key={prefix} value={prefix}>
-                  {prefix}
+            <select
+              id="prefix"
+              value={prefix}
+              onChange={({ currentTarget }) => setPrefix(currentTarget.value)}
+            >
+              {[...new Set([...folders, name])].map((each) => (
+                <option key={each} value={each}>
+                  {each}
                 </option>
               ))}
             </select>

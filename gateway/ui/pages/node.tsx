@@ -9,6 +9,7 @@ import { useRoundTrips } from '../cluster/round-trips.ts';
 import { Copy } from '../components/copy.tsx';
 import { EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { Unread } from '../components/unread.tsx';
+import { NodeMaintenance } from '../instance-editing/node-maintenance.tsx';
 import { isLeaderNode, type NodeEntry, readNode, withSidecars } from '../model.ts';
 import { type PageProps, useAbsence, useLive, useScope } from '../scope.ts';
 
@@ -23,7 +24,9 @@ export function NodePage({ parts: [name = ''] }: PageProps) {
       <p class="up">
         <a href={href('nodes')}>‹ Nodes</a>
       </p>
-      <PageHead title={name} />
+      <PageHead title={name}>
+        {typeof node.value === 'object' && <NodeMaintenance node={node.value} />}
+      </PageHead>
       <Loaded live={node}>
         {(found) =>
           found === 'none' ? (

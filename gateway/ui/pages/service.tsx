@@ -170,7 +170,11 @@ function Commands({ name, path }: { name: string; path: string }) {
   const domainName = shellQuote(`${name}.service.${dc}.${domain}`);
   return (
     <div class="actions">
-      <Copy text={`dig @${host} -p ${port} ${domainName} SRV`}>dig</Copy>
+      {name.includes('.') ? (
+        <span class="quiet">DNS does not find a name with a dot.</span>
+      ) : (
+        <Copy text={`dig @${host} -p ${port} ${domainName} SRV`}>dig</Copy>
+      )}
       <Copy text={`curl ${shellQuote(`${origin}${path}?passing&dc=${dc}`)}`}>curl</Copy>
       {name !== 'consul' && isManageable && (
         <a class="button" href={`${href('instances')}?service=${encodeURIComponent(name)}`}>

@@ -12,7 +12,7 @@ import {
   requirementOf,
   UNKNOWN_BACKEND,
 } from '../../../shared/model/api/support.ts';
-import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { type SimulatedClock, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { addressPath } from '../address.ts';
 import { AbsenceError, ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
 import type { Live } from '../live/live.ts';
@@ -28,6 +28,7 @@ interface Watch {
 
 export interface ShownPage {
   readonly visit: Visit;
+  readonly clock: SimulatedClock;
   /** Navigates to another page of the same visit. */
   show(page: ComponentChildren): Promise<void>;
   /** Delivers a response to the watches of this path. Undefined produces a 404. */
@@ -46,6 +47,8 @@ export interface ShownPage {
   button(label: string): HTMLButtonElement;
   press(label: string): Promise<void>;
   type(selector: string, value: string): Promise<void>;
+  /** Toggles a checkbox, or chooses a select's value. */
+  change(selector: string, value?: string): Promise<void>;
   submit(): Promise<void>;
   /** Accepts the most recent confirmation dialog. */
   confirm(): Promise<void>;
@@ -120,8 +123,15 @@ export async function showPage(
       (find(selector) as HTMLInputElement).value = value;
       return fire(find(selector), 'input');
     },
+    change: (selector, value) => fire(Object.assign(find(selector), value && { value }), 'change'),
     submit: () => fire(find('form'), 'submit'),
-    confirm: () => settled(() => confirmation?.act()),
+    confirm: () =>
+      settled(() => {
+        const dialog = host.querySelector('dialog');
+        if (dialog === null) confirmation?.act();
+        else dialog.close(dialog.querySelector<HTMLButtonElement>('button:not([value=cancel])')?.value);
+      }),
+    clock: simulatedEnv(1).clock,
     journal,
     calls,
     nextResponse: responseOf(true),
@@ -153,7 +163,7 @@ export async function showPage(
     go: (address) => journal.push(`go ${address}`),
     setTitle: () => undefined,
     visit: shown.visit,
-    clock: simulatedEnv(1).clock,
+    clock: shown.clock,
     openTokenDialog: () => journal.push('token'),
     confirm: (requested) => {
       confirmation = requested;

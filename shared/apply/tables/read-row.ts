@@ -52,9 +52,9 @@ function rowOfCells(source: TableRow, columns: readonly ColumnLayout[], options:
   const address = cellText(source.cells[columns.findIndex(({ field }) => field === 'address')]);
   const literal = {
     ...fields,
-    name: fields.name || (options.service ?? ''),
+    name: fields.name || (options.service?.trim() ?? ''),
     address,
-    port: fields.port || (options.port ?? ''),
+    port: fields.port || (options.port?.trim() ?? ''),
   };
   if (options.registered?.find(literal)) {
     const row = { ...literal, meta: Object.fromEntries(meta) };
@@ -68,9 +68,9 @@ function rowOfCells(source: TableRow, columns: readonly ColumnLayout[], options:
     return `, column port: ${quoted(fields.port)} differs from the port in ${quoted(fields.address)}; remove one of them`;
   const row = {
     ...fields,
-    name: fields.name || (options.service ?? ''),
+    name: fields.name || (options.service?.trim() ?? ''),
     address: host || fields.address,
-    port: fields.port || port || (options.port ?? ''),
+    port: fields.port || port || (options.port?.trim() ?? ''),
     meta: Object.fromEntries(meta),
   };
   return options.check ? withCheck(row, options.check, url) : row;

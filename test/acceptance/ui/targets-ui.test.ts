@@ -171,7 +171,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await page.type('[name=tags]', 'mine');
     await register({ ...api, Meta: { by: 'them' } });
     await press('Save');
-    await shows('meta.by: (none) -> "them"');
+    await shows('meta.by: (none) → "them"');
     await expectAccessible();
     await press('Merge changes');
     await press('Save');
