@@ -45,6 +45,13 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'Linux, Consul, nginx and wrk',
   },
   {
+    name: 'operations',
+    file: 'operations/operations.ts',
+    minutes: 6,
+    summary: 'The latency of every operation, beside Consul',
+    needs: 'Linux',
+  },
+  {
     name: 'large-values',
     file: 'throughput/large-values.ts',
     minutes: 1,
