@@ -11,28 +11,30 @@ export interface ConfirmationProps {
   readonly children?: ComponentChildren;
   /** The label of the confirming button. */
   readonly verb: string;
-  /** Identifies the state of the object, if the title and the text do not show all of it. */
+  /** Identifies what the user has reviewed outside the dialog. If it changes, the action is withdrawn. */
   readonly version?: string | number;
   readonly act: () => void;
 }
 
 /** Open while mounted. */
-export function Confirmation(props: ConfirmationProps & { readonly close: () => void }) {
+export function Confirmation(props: ConfirmationProps & { readonly close: (isConfirmed: boolean) => void }) {
   const { title, text, children, verb, version, act, close } = props;
-  const effect = [title, text, verb, version].join('\n');
-  const [firstEffect] = useState(effect);
+  const effect = [title, text, verb].join('\n');
+  const [first] = useState({ effect, version });
+  const isWithdrawn = version !== first.version;
   return (
     <Dialog
       title={title}
       onClose={(choice) => {
-        close();
-        if (choice === 'yes') act();
+        const isConfirmed = choice === 'yes' && !isWithdrawn;
+        close(isConfirmed);
+        if (isConfirmed) act();
       }}
     >
       <p>{text}</p>
-      {effect !== firstEffect && (
+      {(effect !== first.effect || isWithdrawn) && (
         <p class="note warning" role="alert">
-          This has changed since the dialog opened.
+          This has changed since the dialog opened.{isWithdrawn && ' Cancel, and review it first.'}
         </p>
       )}
       {children}
@@ -40,7 +42,7 @@ export function Confirmation(props: ConfirmationProps & { readonly close: () => 
         <button type="submit" value="cancel" autofocus>
           Cancel
         </button>
-        <button class="danger" type="submit" value="yes">
+        <button class="danger" type="submit" value="yes" disabled={isWithdrawn}>
           {verb}
         </button>
       </div>

@@ -1,6 +1,6 @@
 /** Renders a line diff of two texts. */
 
-import { useMemo } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { pluralize } from '../format.ts';
 import { Scroll } from './scroll.tsx';
 import { hunksBetween, type Line } from './text-difference.ts';
@@ -12,8 +12,31 @@ const CHARACTERS_BEFORE = 60;
 
 export function Difference({ label, before, after }: { label: string; before: string; after: string }) {
   const hunks = useMemo(() => hunksBetween(before, after), [before, after]);
-  if (hunks === undefined) return <p class="quiet">Too many changes to show.</p>;
-  if (hunks.length === 0) return null;
+  const lines = hunks?.flat();
+  if (lines?.length === 0) return null;
+  const isCut = !lines || lines.length > MAX_LINES || lines.some(({ text }) => text.length > MAX_CHARACTERS);
+  return (
+    <>
+      {hunks ? <Hunks label={label} hunks={hunks} /> : <p class="quiet">Too many changes to compare.</p>}
+      {isCut && before !== '' && <FullText title="Old text in full" label={label} text={before} />}
+      {isCut && after !== '' && <FullText title="New text in full" label={label} text={after} />}
+    </>
+  );
+}
+
+function FullText({ title, label, text }: { title: string; label: string; text: string }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <div class="full-text">
+      <button class="plain" type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        {title}
+      </button>
+      {isOpen && <textarea aria-label={`${label}: ${title}`} readOnly rows={12} value={text} />}
+    </div>
+  );
+}
+
+function Hunks({ label, hunks }: { label: string; hunks: readonly Line[][] }) {
   const lines = hunks.flat().length;
   let remainingLines = MAX_LINES;
   return (

@@ -13,7 +13,7 @@ import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts
 import { Confirmation } from '../components/confirmation.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
 import { RemovalWarning } from '../consumers/views.tsx';
-import { pluralize } from '../format.ts';
+import { numbers, pluralize } from '../format.ts';
 import { draftId, useScope } from '../scope.ts';
 import { StartMaintenance } from './maintenance-dialog.tsx';
 import { instanceDraft } from './registry.ts';
@@ -67,7 +67,9 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
           }),
         ),
       );
-      return count === 0 ? undefined : `Applied ${count} of ${pluralize(doomed.length, 'change')}`;
+      return count === 0
+        ? undefined
+        : `Applied ${numbers.format(count)} of ${pluralize(doomed.length, 'change')}`;
     };
     void (ids.length > 0 ? withUndo(selectors, removeAll) : removeAll());
   };

@@ -152,15 +152,21 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
   const onsetOf = useMaintenanceOnsets(found);
   const syncProblemOf = useSyncProblems();
   const isGateway = useIsGateway();
+  const orphans = new Set(
+    found.filter(
+      ({ Definition, Node, Source }) =>
+        Source === 'agent' && isGateway && syncProblemOf(Node, idOf(Definition), true)?.isAgentDown,
+    ),
+  );
   const isSelectable = (instance: RegisteredInstance): boolean =>
-    instance.Source === 'agent'
-      ? isGateway === true &&
-        syncProblemOf(instance.Node, idOf(instance.Definition), true)?.isAgentDown === true
-      : readOnlyReason(instance) === undefined;
-  const selectable = found.filter(isSelectable);
+    orphans.has(instance) || readOnlyReason(instance) === undefined;
+  const selectable = useMemo(() => found.filter(isSelectable), [found, orphans.size]);
   // Actions never affect rows that the filter hides.
-  const selected = selectable.filter((instance) => checked.has(instanceKey(instance)));
-  const editable = selected.filter(({ Source }) => Source !== 'agent');
+  const selected = useMemo(
+    () => selectable.filter((instance) => checked.has(instanceKey(instance))),
+    [selectable, checked],
+  );
+  const editable = useMemo(() => selected.filter(({ Source }) => Source !== 'agent'), [selected]);
   const isAll = selected.length > 0 && selected.length === selectable.length;
   const toggle = (key: string): void =>
     setChecked(

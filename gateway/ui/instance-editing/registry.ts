@@ -1,6 +1,6 @@
 /** Hooks that connect the instance pages to the registry. */
 
-import { useCallback, useEffect, useMemo } from 'preact/hooks';
+import { useEffect, useMemo } from 'preact/hooks';
 import {
   AGENT_DEFINITIONS_PATH,
   CATALOG_DEFINITIONS_PATH,
@@ -12,7 +12,7 @@ import {
 import type { Query } from '../../../shared/client/transport.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { AbsenceError, ApiError, type ApiResponse, parseJson } from '../api.ts';
+import { AbsenceError, ApiError, type ApiResponse, type CallApi, parseJson } from '../api.ts';
 import { errorUnlessUnsupported } from '../components/unread.tsx';
 import type { Live } from '../live/live.ts';
 import { useLive, useScope } from '../scope.ts';
@@ -22,17 +22,18 @@ const AGENT_POLL_MS = 30_000;
 
 export function useSend(): Send {
   const { call } = useScope();
-  return useCallback<Send>(
-    async ({ body, ...request }) => {
-      const response = await call({
-        ...request,
-        ...(body !== undefined && { body: typeof body === 'string' ? new TextEncoder().encode(body) : body }),
-      });
-      if (!response.isFound) throw new ApiError(404, response.text || 'Not found');
-      return response.text;
-    },
-    [call],
-  );
+  return useMemo(() => sendWith(call), [call]);
+}
+
+export function sendWith(call: CallApi): Send {
+  return async ({ body, ...request }) => {
+    const response = await call({
+      ...request,
+      ...(body !== undefined && { body: typeof body === 'string' ? new TextEncoder().encode(body) : body }),
+    });
+    if (!response.isFound) throw new ApiError(404, response.text || 'Not found');
+    return response.text;
+  };
 }
 
 /** The instances that the servers know. */

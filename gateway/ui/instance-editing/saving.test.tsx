@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { Changes } from '../history/changes.tsx';
+import { NodePage } from '../pages/node.tsx';
 import { responseOf, showPage } from '../testing/show-page.tsx';
 import { InstanceForm } from './form.tsx';
 import { ImportPage } from './import.tsx';
@@ -280,4 +281,18 @@ test('a Meta key does not overwrite the label service', () => {
   expect(config).toMatch(
     /exported_service\n.*metadata_\(job\|service\)\n +action: labeldrop\n.*\n +action: labelmap/,
   );
+});
+
+test('the UI of an agent offers no action for the node of another agent', async () => {
+  const page = await showPage(<NodePage parts={['other']} />);
+  await page.respond('/v1/internal/ui/node/other', {
+    Node: 'other',
+    Checks: [{ CheckID: 'serfHealth', Status: 'passing' }],
+  });
+  await page.respond('/v1/catalog/datacenters', ['dc1']);
+  await page.respond('/v1/agent/version', {});
+  await page.respond('/v1/agent/self', { Config: { NodeName: 'own' } });
+  expect(page.text()).toContain('run proconsul maint on the node');
+  await page.respond('/v1/agent/self', { Config: { NodeName: 'other' } });
+  expect(page.text()).toContain('Start maintenance');
 });

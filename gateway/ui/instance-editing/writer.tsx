@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { type BulkOptions, writeAll } from '../../../shared/apply/bulk.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { Messages } from '../components/messages.tsx';
-import { pluralize } from '../format.ts';
+import { numbers, pluralize } from '../format.ts';
 import { useScope, useVisit } from '../scope.ts';
 import type { Job } from '../visit.ts';
 import { useSend } from './registry.ts';
@@ -115,5 +115,5 @@ function RunStatus({ children, ...progress }: Job & { readonly children?: Compon
 }
 
 function summaryOf({ written, total }: Job): string {
-  return `Applied ${written} of ${pluralize(total, 'change')}`;
+  return `Applied ${numbers.format(written)} of ${pluralize(total, 'change')}`;
 }

@@ -1,6 +1,5 @@
 /** Reads the JSON of `proconsul kv export`. */
 
-import { MAX_ENTRIES, TOO_MANY } from '../../../shared/apply/input.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { withoutComments } from '../../../shared/formats/json-file.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
@@ -22,17 +21,22 @@ export interface ImportedKeys {
   readonly problems: readonly string[];
 }
 
+/** The limit of both Export and Import. A tab holds several copies of the file. */
+export const MAX_FILE_BYTES = 64 * 1024 * 1024;
+
 const FORMAT = 'the output of "proconsul kv export" is a list of objects with "key", "flags" and "value"';
 /** The fields that Consul Enterprise's export and a `?recurse` response add. */
 const IGNORED = ['namespace', 'partition', 'createindex', 'modifyindex', 'lockindex', 'session'];
 
 /**
  * @param prefix the folder that receives the keys, or ''
- * @throws Error if the text is not a JSON list
+ * @throws Error if the text is not a JSON list, or the prefix is invalid
  */
 export function readExport(text: string, prefix = ''): ImportedKeys {
   const items = parseList(text);
   const folder = prefix.replace(/[^/]$/, '$&/');
+  const problem = folder && keyProblem(folder);
+  if (problem) throw new Error(`The prefix is invalid. ${problem}`);
   const keys = new Map<string, ImportedKey>();
   const problems: string[] = [];
   for (const [at, item] of items.entries()) {
@@ -63,7 +67,6 @@ function parseList(text: string): unknown[] {
     throw new Error(`The input is not JSON: ${messageOf(error)}`);
   }
   if (!Array.isArray(json)) throw new Error(`The input is not a list; ${FORMAT}.`);
-  if (json.length > MAX_ENTRIES) throw new Error(TOO_MANY);
   return json;
 }
 
@@ -75,10 +78,8 @@ function readEntry(item: unknown, folder: string): ImportedKey {
   const unknown = [...fields.keys()].find((name) => !['key', 'flags', 'value', ...IGNORED].includes(name));
   if (unknown !== undefined) throw new Error(`The field ${JSON.stringify(unknown)} is unknown; ${FORMAT}.`);
   const name: unknown = fields.get('key');
-  if (typeof name !== 'string' || !name.isWellFormed()) throw new Error('"key" must be text.');
+  if (typeof name !== 'string' || name === '' || !name.isWellFormed()) throw new Error('"key" must be text.');
   try {
-    const problem = keyProblem(name) ?? keyProblem(folder + name);
-    if (problem !== undefined) throw new Error(problem);
     return {
       key: folder + name,
       flags: readFlags(fields.get('flags') ?? 0),

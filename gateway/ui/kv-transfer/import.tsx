@@ -1,17 +1,17 @@
 /** Imports the JSON of `proconsul kv export`, after a preview. */
 
 import { useState } from 'preact/hooks';
-import { MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
 import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { Messages } from '../components/messages.tsx';
 import { PageHead } from '../components/parts.tsx';
+import { byteSize } from '../format.ts';
 import { TextField } from '../instance-editing/fields.tsx';
 import { PlanPreview } from '../instance-editing/plan.tsx';
 import { useWriter } from '../instance-editing/writer.tsx';
-import { useScope } from '../scope.ts';
-import { readExport } from './entries.ts';
+import { useDraft, useScope } from '../scope.ts';
+import { MAX_FILE_BYTES, readExport } from './entries.ts';
 import { planImport } from './plan.ts';
 
 interface Source {
@@ -19,17 +19,20 @@ interface Source {
   readonly prefix: string;
 }
 
+const EMPTY: Source = { file: undefined, prefix: '' };
+
 /** @param back the URL of the folder that was open */
 export function KvImport({ back }: { back: string }) {
   const { call, dc, go } = useScope();
   const writer = useWriter();
-  const [source, setSource] = useState<Source>({ file: undefined, prefix: '' });
+  const [source = EMPTY, setDraft] = useDraft<Source>('import of keys');
+  const setSource = (next: Source) => setDraft(next.file || next.prefix ? next : undefined);
   const [preview, setPreview] = useState<{
     readonly source: Source;
     readonly result?: Plan<ServiceStep> | string;
   }>();
   const plan = async (file: File): Promise<Plan<ServiceStep>> => {
-    if (file.size > MAX_INPUT_BYTES) throw new Error(TOO_LARGE);
+    if (file.size > MAX_FILE_BYTES) throw new Error('The file is too large. Use "proconsul kv import".');
     const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
     return planImport(call, dc, readExport(text, source.prefix.trim()));
   };
@@ -43,7 +46,9 @@ export function KvImport({ back }: { back: string }) {
   };
   const apply = async (steps: readonly ServiceStep[]): Promise<void> => {
     setPreview(undefined);
-    if (await writer.run(steps)) go(back);
+    if (!(await writer.run(steps))) return;
+    setDraft(undefined);
+    go(back);
   };
   const shown = preview?.source === source ? preview : undefined;
   const result = shown?.result;
@@ -52,12 +57,15 @@ export function KvImport({ back }: { back: string }) {
       <PageHead title="Import keys" />
       <form class="card instance-form" onSubmit={onSubmit}>
         <div class="field">
-          <label for="file">A file from Export or from proconsul kv export (up to 16 MiB)</label>
+          <label for="file">
+            A file from Export or from proconsul kv export (up to {byteSize(MAX_FILE_BYTES)})
+          </label>
           <input
             id="file"
             type="file"
             onChange={(event) => setSource({ ...source, file: event.currentTarget.files?.[0] })}
           />
+          {source.file && <p class="quiet">Chosen: {source.file.name}</p>}
         </div>
         <TextField
           label="Prefix to add to every key"
@@ -70,7 +78,7 @@ export function KvImport({ back }: { back: string }) {
           <button type="submit" disabled={writer.isRunning || source.file === undefined}>
             Preview
           </button>
-          <a class="button" href={back}>
+          <a class="button" href={back} onClick={() => setDraft(undefined)}>
             Cancel
           </a>
         </div>

@@ -26,6 +26,12 @@ describe('reading an export', () => {
     expect(readExport(decodeText(bytes, 'keys.json'))).toEqual({ keys: KEYS, problems: [] });
   });
 
+  test('accepts any number of keys, but no prefix that a URL cannot carry', () => {
+    const many = Array.from({ length: 50_001 }, (_, n) => ({ key: `${n}`, value: '' }));
+    expect(readExport(JSON.stringify(many)).keys).toHaveLength(many.length);
+    expect(() => readExport(EXPORT, '/copy')).toThrow('begin with a slash');
+  });
+
   test.each(['copy', 'copy/'])('adds the prefix %s', (prefix) => {
     expect(readExport(EXPORT, prefix).keys[0]?.key).toBe('copy/app/');
   });
@@ -42,7 +48,7 @@ describe('reading an export', () => {
   test.each([
     ['"a"', 'not an object'],
     ['{"value":""}', '"key" must be text'],
-    ['{"key":"a/../b","value":""}', '"a/../b": No part of a key'],
+    ['{"key":"","value":""}', '"key" must be text'],
     ['{"key":"ok","value":""}', '"ok" appears more than once'],
     ['{"key":"a"}', '"value" is missing'],
     ['{"key":"a","value":"","flag":1}', '"flag" is unknown'],

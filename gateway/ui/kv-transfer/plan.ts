@@ -6,7 +6,7 @@ import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import { ApiError, type CallApi } from '../api.ts';
 import { byteSize } from '../format.ts';
-import { keyPath } from '../kv/kv-key.ts';
+import { keyPath, keyProblem } from '../kv/kv-key.ts';
 import { bytesFromBase64, formFromBytes } from '../kv/kv-value.ts';
 import { exactFlagsOf, type ImportedKey, type ImportedKeys } from './entries.ts';
 
@@ -58,15 +58,24 @@ function stepsOf(
   const [oldValue, oldFlags] = [before.Value ?? '', exactFlagsOf(before.Flags)];
   if (!isNew && oldValue === value && oldFlags === flags) return [];
   const body = bytesFromBase64(value);
+  const isReachable = keyProblem(key) === undefined;
   const details = [
     isNew ? summaryOf(body) : oldValue !== value && valueChange(bytesFromBase64(oldValue), body),
     oldFlags !== flags && `flags: ${oldFlags} -> ${flags}`,
     body.length > DEFAULT_MAX_BYTES && `larger than the default limit of ${byteSize(DEFAULT_MAX_BYTES)}`,
+    !isReachable && 'only transactions can address this name',
   ].filter((detail) => detail !== false);
   const write = async () => {
-    const query = { dc, cas: before.ModifyIndex, flags };
-    const { text } = await call({ method: 'PUT', path: `/v1/kv/${keyPath(key)}`, query, body });
-    if (text.trim() !== 'true') throw new ApiError(409, 'the key was modified after the preview');
+    const cas = before.ModifyIndex;
+    const operation = `[{"KV":{"Verb":"cas","Key":${JSON.stringify(key)},"Value":"${value}","Flags":${flags},"Index":${cas}}}]`;
+    // A transaction limits the size of a value more tightly, so it is used only where it is needed.
+    const { text } = await call(
+      isReachable
+        ? { method: 'PUT', path: `/v1/kv/${keyPath(key)}`, query: { dc, cas, flags }, body }
+        : { method: 'PUT', path: '/v1/txn', query: { dc }, body: new TextEncoder().encode(operation) },
+    );
+    if (isReachable && text.trim() !== 'true')
+      throw new ApiError(409, 'the key was modified after the preview');
   };
   return [{ action: isNew ? 'add' : 'change', name: key, details, write }];
 }

@@ -30,7 +30,7 @@ export interface Editing {
   /** The version on which the draft is based. */
   readonly base: Stored;
   readonly draft: Draft;
-  /** The draft that was last written, until a read returns it. */
+  /** The draft that was last sent, until a read returns it. */
   readonly saved: Draft | undefined;
 }
 
@@ -64,16 +64,26 @@ export function checkDraft({ form, text, flags }: Draft): CheckedDraft {
   }
 }
 
-/** Converts a draft to another format. Returns undefined if the conversion would be lossy. */
+const isText = (form: ValueFormat): boolean => form === 'text' || form === 'crlf';
+
+/**
+ * Converts a draft to another format. The bytes stay, except that the two text formats differ in their line endings.
+ * Returns undefined if the conversion would be lossy.
+ */
 export function convertDraft(draft: Draft, form: ValueFormat): Draft | undefined {
+  if (form === draft.form || (isText(form) && isText(draft.form))) return { ...draft, form };
   const checked = checkDraft({ ...draft, flags: '0' });
-  const text = 'problem' in checked ? undefined : formFromBytes(form, checked.bytes);
+  if ('problem' in checked) return draft.form === 'json' && form === 'text' ? { ...draft, form } : undefined;
+  const text = formFromBytes(form, checked.bytes);
   return text === undefined ? undefined : { ...draft, form, text };
 }
 
+/** Without leading zeros, as the servers return them. */
+export const plainFlags = ({ flags }: Draft): string => flags.replace(/^0+(?=\d)/, '');
+
 /** Whether both drafts encode the same bytes and flags. */
 function isSameDraft(a: Draft, b: Draft): boolean {
-  if (a.flags !== b.flags) return false;
+  if (plainFlags(a) !== plainFlags(b)) return false;
   // JSON is compared as stored bytes, so that indentation is ignored.
   if (a.form === b.form && a.form !== 'json') return a.text === b.text;
   return convertDraft(a, 'base64')?.text === convertDraft(b, 'base64')?.text;

@@ -1,6 +1,7 @@
 /** The form for a key's value and flags, with validation messages. */
 
 import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
 import { CodeField } from '../components/code-field.tsx';
 import { Scroll } from '../components/scroll.tsx';
 import { byteSize } from '../format.ts';
@@ -41,8 +42,8 @@ export function KvForm({
   children,
 }: KvFormProps) {
   const checked = checkDraft(draft);
-  const others = (['json', 'text', 'crlf', 'base64'] as const).filter((form) => form !== draft.form);
-  const forms = [draft.form, ...others.filter((form) => convertDraft(draft, form) !== undefined)];
+  const forms = (['json', 'text', 'crlf', 'base64'] as const).filter((form) => convertDraft(draft, form));
+  const [hasPastedCrlf, setPastedCrlf] = useState(false);
   const problem =
     isJson && (draft.form === 'text' || draft.form === 'crlf') ? jsonProblem(draft.text) : undefined;
   return (
@@ -60,7 +61,12 @@ export function KvForm({
     >
       {above}
       {draft.form === 'base64' && 'bytes' in checked && <Bytes bytes={checked.bytes} />}
-      <div class="field">
+      <div
+        class="field"
+        onPaste={({ clipboardData }) =>
+          clipboardData?.getData('text').includes('\r\n') && setPastedCrlf(true)
+        }
+      >
         <label class="unseen" for="value">
           Value
         </label>
@@ -102,12 +108,18 @@ export function KvForm({
             id="flags"
             readOnly={isReadOnly}
             inputMode="numeric"
+            size={Math.max(4, draft.flags.length + 1)}
             autocomplete="off"
             value={draft.flags}
             onInput={(event) => change({ ...draft, flags: event.currentTarget.value.trim() })}
           />
         </label>
       </div>
+      {hasPastedCrlf && draft.form === 'text' && (
+        <p class="note warning" role="status">
+          The pasted text had Windows line endings. To store those, choose “{FORMS.crlf}”.
+        </p>
+      )}
       {'problem' in checked && (
         <p class="problem" role="alert">
           {checked.problem}

@@ -5,14 +5,15 @@ import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvVersion, KvVersions } from '../../../shared/model/kv-versions.ts';
 import { IfAllowed, writing, writingTree } from '../acl/permissions.tsx';
 import { parseJson } from '../api.ts';
+import { ConfirmButton } from '../components/confirmation.tsx';
 import { Dialog } from '../components/dialogs.tsx';
-import { Difference } from '../components/difference.tsx';
 import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { pluralize } from '../format.ts';
 import type { Live } from '../live/live.ts';
 import { stringList } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
+import { KeyDifference } from './comparison.tsx';
 import { MISSING_KEY, type Stored, storedOf } from './kv-editing.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
@@ -31,7 +32,7 @@ interface VersionsProps {
 }
 
 export function Versions({ name, current, versions }: VersionsProps) {
-  const { announce, call, confirm, dc } = useScope();
+  const { announce, call, dc } = useScope();
   const [selected, select] = useState<number>();
   const [failure, setFailure] = useState<unknown>();
   const shown = versions.find(({ Version }) => Version === selected) ?? versions[0];
@@ -50,13 +51,6 @@ export function Versions({ name, current, versions }: VersionsProps) {
         `Not restored: ${isFound ? 'the key was modified concurrently' : 'the version was removed'}.`,
       );
   };
-  const askToRestore = () =>
-    confirm({
-      title: 'Restore this version?',
-      text: `“${name}” will be set to version ${shown.Version}.`,
-      verb: 'Restore version',
-      act: () => void restore().catch(setFailure),
-    });
   return (
     <section class="versions" aria-labelledby="versions-title">
       <h2 id="versions-title">Previous versions</h2>
@@ -73,9 +67,15 @@ export function Versions({ name, current, versions }: VersionsProps) {
           ))}
         </select>
         <IfAllowed to={writing('key', name)}>
-          <button type="button" onClick={askToRestore}>
-            Restore
-          </button>
+          <ConfirmButton
+            class=""
+            label="Restore"
+            title="Restore this version?"
+            text={`“${name}” will be set to version ${shown.Version}.`}
+            verb="Restore version"
+            version={`${shown.Version} ${current.entry.modifyIndex}`}
+            act={() => void restore().catch(setFailure)}
+          />
         </IfAllowed>
       </div>
       {shown.By !== undefined && (
@@ -168,14 +168,9 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
         {isSame
           ? 'This version has the current value.'
           : `Restoring ${current === MISSING_KEY ? 'creates the key' : 'changes the current value'}.`}
-        {!isSame &&
-          current !== MISSING_KEY &&
-          before.text === draft.text &&
-          ' Only whitespace or encoding differs.'}
         {[before.form, draft.form].includes('base64') && ' Binary values are shown as base64.'}
-        {before.flags !== draft.flags && ` Flags ${before.flags} → ${draft.flags}`}
       </p>
-      <Difference label="Changes made by restoring" before={before.text} after={draft.text} />
+      <KeyDifference label="Changes made by restoring" before={before} after={draft} />
     </>
   );
 }

@@ -3,18 +3,20 @@
  * overwritten.
  */
 
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { IfAllowed, useDenial, writing } from '../acl/permissions.tsx';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { readSessions } from '../catalog/sessions.ts';
+import { ConfirmButton } from '../components/confirmation.tsx';
+import { Conflict } from '../components/conflict.tsx';
 import { Copy } from '../components/copy.tsx';
-import { Difference } from '../components/difference.tsx';
-import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
+import { Ago, EmptyState, type Fact, Facts, Loaded, Note, PageHead } from '../components/parts.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
 import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { byteSize, shellQuote } from '../format.ts';
 import { readChanges } from '../history/history.ts';
+import { comparedFields, KeyDifference } from '../kv/comparison.tsx';
 import {
   checkDraft,
   type Draft,
@@ -38,16 +40,23 @@ import { useAbsence, useDraft, useLive, useScope } from '../scope.ts';
 const MAX_BYTES = 2 * 1024 * 1024;
 
 export function Key({ name }: { name: string }) {
-  const { announce, call, confirm, dc, go, href, origin } = useScope();
+  const { announce, call, dc, go, href, origin } = useScope();
   const [unsaved, setUnsaved] = useDraft<Editing>(keyDraft(name));
   const [failure, setFailure] = useState<unknown>();
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
   const previous = useVersions(name);
   const { value: versions, refresh: refreshVersions } = previous;
-  const restoration = useAbsence('undoList')
-    ? 'It can be restored only from a backup.'
-    : 'It can be restored only if undo is on, or from a backup.';
+  const hasUndo = useAbsence('undoList') === undefined;
+  const stored = live.value === MISSING_KEY ? undefined : live.value;
+  const isLocked = Boolean(stored?.entry.session);
+  const consequences = [
+    `“${name}” and its value will be deleted.`,
+    isLocked && 'A session holds its lock, and loses it.',
+    versions?.Enabled
+      ? 'The value is kept as a version, within the budget of its prefix.'
+      : `It can be restored only ${hasUndo && !isLocked ? 'if undo is on, or ' : ''}from a backup.`,
+  ];
   useRefreshOnChange(live.value?.entry.modifyIndex, refreshVersions);
   const url = shellQuote(`${origin}${path}`);
   const withUndo = useUndoOffer();
@@ -62,23 +71,22 @@ export function Key({ name }: { name: string }) {
     go(href('kv', ...kvParts({ kind: 'folder', folder: parentFolder(name) })));
     return `Deleted ${name}`;
   };
-  const confirmRemoval = (stored: Stored) =>
-    confirm({
-      title: 'Delete this key?',
-      text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : restoration}`,
-      verb: 'Delete key',
-      act: () => void withUndo({ kind: 'key', key: name }, () => remove(stored)).catch(setFailure),
-    });
   return (
     <>
       <PageHead title={lastPart(name)}>
-        {live.value !== undefined && live.value !== MISSING_KEY && (
+        {stored && (
           <div class="actions">
             <Copy text={`curl ${shellQuote(`${origin}${path}?raw&dc=${dc}`)}`}>curl</Copy>
             <IfAllowed to={writing('key', name)}>
-              <button class="danger" type="button" onClick={() => live.value && confirmRemoval(live.value)}>
-                Delete key
-              </button>
+              <ConfirmButton
+                title="Delete this key?"
+                text={consequences.filter(Boolean).join(' ')}
+                verb="Delete key"
+                version={stored.entry.modifyIndex}
+                act={() =>
+                  void withUndo({ kind: 'key', key: name, id: name }, () => remove(stored)).catch(setFailure)
+                }
+              />
             </IfAllowed>
           </div>
         )}
@@ -102,9 +110,7 @@ export function Key({ name }: { name: string }) {
           )
         }
       </Loaded>
-      {live.value !== undefined && live.value !== MISSING_KEY && versions?.Enabled === false && (
-        <EnableVersioning name={name} onEnabled={refreshVersions} />
-      )}
+      {stored && versions?.Enabled === false && <EnableVersioning name={name} onEnabled={refreshVersions} />}
       {live.value !== undefined && <Unread of={{ 'previous versions': errorIfNoValue(previous) }} />}
       {live.value !== undefined && versions?.Enabled && (
         <Versions name={name} current={live.value} versions={versions.Versions} />
@@ -137,9 +143,14 @@ function Editor({ name, latest, refresh, setFailure }: EditorProps) {
 
   const set = (next: Editing) => {
     editingRef.current = next;
-    setUnsaved(next.saved !== next.draft && isChanged(next) ? next : undefined);
+    setUnsaved(isChanged(next) ? next : undefined);
     redraw(next);
   };
+  // A read can show that a save was applied, although its response was lost.
+  useLayoutEffect(() => {
+    set(editing);
+    setFailure(undefined);
+  }, [base.entry.modifyIndex]);
   /** Continues editing with the latest stored version as the base. */
   const rebase = (next: Draft) => {
     setRefused(false);
@@ -153,18 +164,19 @@ function Editor({ name, latest, refresh, setFailure }: EditorProps) {
     setBusy(true);
     setFailure(undefined);
     setRefused(false);
+    set({ ...editing, saved: draft });
     try {
       const query = { dc, cas: seen.entry.modifyIndex, flags: checked.flags };
       const response = await call({ method: 'PUT', path, query, body: checked.bytes });
       if (response.text.trim() === 'true') {
-        set({ ...(editingRef.current ?? editing), saved: draft });
+        if (editingRef.current?.draft === draft) setUnsaved(undefined);
         announce(`Saved ${name}`);
       } else setRefused(true);
-      refresh();
     } catch (error) {
       setFailure(error);
     } finally {
       setBusy(false);
+      refresh();
     }
   };
 
@@ -195,49 +207,32 @@ function Editor({ name, latest, refresh, setFailure }: EditorProps) {
         }
         isJson={/^\s*[[{]/.test(base.draft.text) && jsonProblem(base.draft.text) === undefined}
       >
-        {(isOutdated || (isRefused && isTouched)) && (
-          <div class="note warning" role="alert">
-            <div>
-              <strong>
-                Not saved: the key was {latest === MISSING_KEY ? 'deleted' : 'changed'} while you were editing
-              </strong>
-              <p>The diff below compares the stored value with your version.</p>
-            </div>
-            {isOutdated && (
-              <div class="actions">
-                {merged !== undefined && (
-                  <button class="primary" type="button" onClick={() => rebase(merged)}>
-                    Merge changes
-                  </button>
-                )}
-                <button type="button" onClick={() => void save(latest)}>
-                  Overwrite with mine
-                </button>
-                <button type="button" onClick={() => rebase(latest.draft)}>
-                  Take theirs
-                </button>
-              </div>
-            )}
-          </div>
-        )}
-        {latest.draft.flags !== draft.flags && (
-          <p>
-            Flags {latest.draft.flags} → {draft.flags}
-          </p>
-        )}
-        {isTouched && (
-          <Difference
-            label="Unsaved changes"
-            before={latest.draft.form === draft.form ? latest.draft.text : ''}
-            after={draft.text}
+        {isOutdated ? (
+          <Conflict
+            event={`the key was ${latest === MISSING_KEY ? 'deleted' : 'changed'}`}
+            fields={comparedFields(base.draft, latest.draft, draft)}
+            choices={{
+              'Merge changes': merged && (() => rebase(merged)),
+              'Overwrite with mine': () => void save(latest),
+              'Take theirs': () => rebase(latest.draft),
+            }}
           />
+        ) : (
+          isTouched && (
+            <>
+              {isRefused && (
+                <Note status="warning" title="Not saved: the key was changed while you were editing" />
+              )}
+              <KeyDifference label="Unsaved changes" before={base.draft} after={draft} />
+            </>
+          )
         )}
       </KvForm>
     </>
   );
 }
 
-function readStored(response: ApiResponse): Stored {
+export function readStored(response: ApiResponse): Stored {
   const entry = response.isFound ? readKvEntry(parseJson(response)) : undefined;
   if (entry === undefined) return MISSING_KEY;
   try {

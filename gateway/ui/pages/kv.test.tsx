@@ -1,3 +1,4 @@
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ApiError } from '../api.ts';
 import { responseOf, type ShownPage, showPage } from '../testing/show-page.tsx';
@@ -81,15 +82,39 @@ describe('keys', () => {
     };
     const value = (page: ShownPage) => (page.find('textarea') as HTMLTextAreaElement).value;
 
-    test('shows a diff against the stored value and overwrites only that version', async () => {
+    test('shows both sides and overwrites only that version', async () => {
       const page = await openConflict('mine', 'theirs');
-      expect(page.text()).toMatch(/1 − old theirs.* 1 \+ new mine/);
+      expect(page.text()).toMatch(/Their changes .*1 \+ new theirs.* Your changes .*1 \+ new mine/);
       page.nextResponse = responseOf(false);
       await page.press('Overwrite with mine');
       expect(page.calls[0]).toMatchObject({ query: { cas: 9 } });
       await page.respond('/v1/kv/a/b', entry(btoa('theirs again'), 10));
-      expect(page.text()).toContain('old theirs again');
+      expect(page.text()).toContain('new theirs again');
       expect(value(page)).toBe('mine');
+    });
+
+    const JSON_VALUE = '{"rps":100,"burst":5,"owner":"team-a","zone":"eu"}';
+    const LONGER = JSON_VALUE.replace('}', ',"feature_new_checkout":true}');
+    test.each([
+      ['becomes long JSON', JSON_VALUE, LONGER, /Their changes .*feature_new_checkout.* Your changes/],
+      [
+        'gets a final newline',
+        LONGER,
+        `${LONGER.replace('eu', 'us')}\n`,
+        /Their changes .*us.* Your changes/,
+      ],
+      [
+        'gets other line endings',
+        '100\nb\n',
+        '100\r\nc\r\n',
+        /Their changes .*new c .*LF → CRLF Your changes/,
+      ],
+    ])('shows their change if the value %s', async (_, base, theirs, expected) => {
+      const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
+      await page.respond('/v1/kv/a/b', entry(btoa(base), 7));
+      await page.type('#value', value(page).replace('100', '200'));
+      await page.respond('/v1/kv/a/b', entry(btoa(theirs), 9));
+      expect(page.text()).toMatch(expected);
     });
 
     test('the stored value can replace the draft', async () => {
@@ -118,6 +143,112 @@ describe('keys', () => {
     });
   });
 
+  const sent = (page: ShownPage) => new TextDecoder().decode(page.calls.at(-1)?.body);
+
+  test('line endings can be chosen, for a new key and a stored one', async () => {
+    const page = await showPage(<KeyValue parts={['a', 'create']} />);
+    await page.type('#name', 'b');
+    await page.type('#value', 'x\ny');
+    await page.change('#form', 'crlf');
+    await page.submit();
+    expect.soft(sent(page)).toBe('x\r\ny');
+    await page.show(<KeyValue parts={['a', 'b', 'edit']} />);
+    await page.respond('/v1/kv/a/b', entry(btoa('p\r\nq'), 7));
+    await page.change('#form', 'text');
+    expect.soft(page.text()).toContain('Line endings CRLF → LF');
+    await page.submit();
+    expect(sent(page)).toBe('p\nq');
+  });
+
+  test('minified JSON that has become invalid can be switched to text', async () => {
+    const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
+    await page.respond('/v1/kv/a/b', entry(btoa(JSON.stringify({ a: 'x'.repeat(70) })), 7));
+    await page.type('#value', '{ a');
+    await page.change('#form', 'text');
+    await page.submit();
+    expect(sent(page)).toBe('{ a');
+  });
+
+  test('an edit of the value or the flags of any key leaves the other as it is', () =>
+    fc.assert(
+      fc.asyncProperty(
+        fc.oneof(
+          fc.uint8Array(),
+          ...[
+            fc.json(),
+            fc.string({ unit: fc.constantFrom('a', 'é', '\ufeff', '\n', '\r\n', '\r') }),
+            fc.constant(JSON.stringify({ a: ' '.repeat(70) })),
+          ].map((text) => text.map((each) => Buffer.from(each))),
+        ),
+        fc.bigInt(0n, 2n ** 64n - 2n),
+        async (bytes, flags) => {
+          const text = JSON.stringify(entry(Buffer.from(bytes).toString('base64'), 7)).replace(
+            ':42,',
+            `:${flags},`,
+          );
+          const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
+          await page.respond('/v1/kv/a/b', [], { text });
+          await page.type('#flags', `${flags + 1n}`);
+          await page.submit();
+          expect([...page.calls[0].body]).toEqual([...bytes]);
+          await page.type('#flags', `${flags}`);
+          await page.type('#value', '12345678');
+          await page.submit();
+          expect(page.calls[1].query).toEqual({ dc: 'dc1', cas: 7, flags: `${flags}` });
+        },
+      ),
+      { seed: 133, numRuns: 30 },
+    ));
+
+  test.each([
+    ['with flags 042', '042', responseOf(true)],
+    ['whose response is lost', '42', new ApiError(0, 'reset')],
+  ])('a save %s is recognized in the next read', async (_, flags, response) => {
+    const page = await opened();
+    await page.type('#value', 'two');
+    await page.type('#flags', flags);
+    page.nextResponse = response;
+    await page.submit();
+    await page.respond('/v1/kv/a/b', entry('dHdv', 8));
+    expect(page.text()).not.toMatch(/not saved|No response/i);
+    expect(page.visit.hasUnsavedWork).toBe(false);
+  });
+
+  test('deleting a folder names its locks, and discards its drafts', async () => {
+    const page = await opened();
+    await page.type('#value', 'two');
+    await page.show(<KeyValue parts={['a', '']} />);
+    await page.press('Delete folder');
+    await page.respond('/v1/internal/ui/locks', [
+      { Key: 'a/l', Session: 's' },
+      { Key: 'b', Session: 's' },
+    ]);
+    expect(page.text()).toMatch(/with your unsaved changes.* 1 lock here, such as a\/l/);
+    await page.confirm();
+    await expect.poll(() => page.visit.hasUnsavedWork).toBe(false);
+  });
+
+  test('deleting a key names its lock, and is withdrawn if the key changes', async () => {
+    const page = await opened();
+    await page.press('Delete key');
+    await page.respond('/v1/kv/a/b', [{ ...entry('b25l', 8)[0], Session: 's' }]);
+    expect(page.text()).toMatch(/A session holds its lock.* review it first/);
+    await page.confirm();
+    expect(page.calls).toEqual([]);
+  });
+
+  test('a long previous version can be read in full', async () => {
+    const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
+    const text = Array.from({ length: 450 }, (_, n) => `line: ${n}`).join('\n');
+    await page.respond('/v1/kv/a/b', undefined);
+    await page.respond('/v1/kv-versions/a/b', {
+      Enabled: true,
+      Versions: [{ Version: 3, Flags: 0, Value: btoa(text) }],
+    });
+    await page.press('New text in full');
+    expect(page.find('textarea').value).toBe(text);
+  });
+
   test('warns when an edit makes a JSON value invalid', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
     await page.respond('/v1/kv/a/b', entry(btoa('{"a": 1}'), 7));
@@ -131,7 +262,7 @@ describe('keys', () => {
     page.nextResponse = new ApiError(403, 'Permission denied: token lacks key:write');
     await page.submit();
     expect(page.text()).toContain('token lacks key:write');
-    expect(page.journal).toEqual([]);
+    expect(page.journal).toEqual(['refresh /v1/kv/a/b']);
   });
 
   test('deletion requires confirmation and uses check-and-set', async () => {

@@ -3,12 +3,15 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { IfAllowed, writingAny, writingTree } from '../acl/permissions.tsx';
 import { type ApiResponse, parseJson } from '../api.ts';
+import { readLocks } from '../catalog/sessions.ts';
+import { ConfirmButton } from '../components/confirmation.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { useWindow } from '../components/table.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
+import { Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
-import { shellQuote } from '../format.ts';
+import { byteSize, pluralize, shellQuote } from '../format.ts';
 import { LastChanges } from '../history/changes.tsx';
 import { Crumbs } from '../kv/crumbs.tsx';
 import { keyDraft } from '../kv/kv-editing.ts';
@@ -25,8 +28,8 @@ import { DeletedKeys } from '../kv/kv-versions.tsx';
 import { KvExport } from '../kv-transfer/export.tsx';
 import { KvImport } from '../kv-transfer/import.tsx';
 import { stringList } from '../model.ts';
-import { type PageProps, useAbsence, useDraft, useLive, useScope } from '../scope.ts';
-import { Key } from './key.tsx';
+import { draftId, type PageProps, useAbsence, useDraft, useLive, useScope } from '../scope.ts';
+import { Key, readStored } from './key.tsx';
 import { NewKey } from './new-key.tsx';
 
 export function KeyValue({ parts }: PageProps) {
@@ -57,11 +60,12 @@ export function KeyValue({ parts }: PageProps) {
   );
 }
 
-/** A query parameter selects the export and the import, because any path could be a key. */
+/** A query parameter selects the export, the import and the folder's own value, because any path could be a key. */
 function Folder({ folder }: { folder: string }) {
   const { href, query } = useScope();
   const url = href('kv', ...kvParts({ kind: 'folder', folder }));
   if (query.has('export')) return <KvExport folder={folder} back={url} />;
+  if (query.has('value') && folder !== '') return <Key key={folder} name={folder} />;
   if (query.has('import')) return <KvImport back={url} />;
   return (
     <>
@@ -75,25 +79,21 @@ function Folder({ folder }: { folder: string }) {
 }
 
 function FolderHead({ folder, url }: { folder: string; url: string }) {
-  const { dc, call, confirm } = useScope();
+  const { dc, call, visit } = useScope();
   const withUndo = useUndoOffer();
   const [failure, setFailure] = useState<unknown>();
   const unlessKept = useAbsence('kvRollback') ? '' : ' if undo or versioning is on, or';
+  const isDraftInside = (id: string) => id.startsWith(draftId(dc, keyDraft(folder)));
+  const drafts = [...visit.drafts.keys()].some(isDraftInside) ? ', with your unsaved changes' : '';
   const removeAll = () => {
     setFailure(undefined);
     const path = `/v1/kv/${keyPath(folder)}`;
     withUndo({ kind: 'key', key: folder }, async () => {
       await call({ method: 'DELETE', path, query: { dc, recurse: true } });
+      visit.discardDrafts(isDraftInside);
       return `Deleted everything in ${folder}`;
     }).catch(setFailure);
   };
-  const confirmRemoval = () =>
-    confirm({
-      title: 'Delete this folder?',
-      text: `Every key that begins with “${folder}” will be deleted. They can be restored only${unlessKept} from a backup.`,
-      verb: 'Delete folder',
-      act: removeAll,
-    });
   return (
     <>
       <PageHead title={folder === '' ? 'Key/Value' : lastPart(folder)}>
@@ -108,15 +108,49 @@ function FolderHead({ folder, url }: { folder: string; url: string }) {
           </IfAllowed>
           {folder !== '' && (
             <IfAllowed to={writingTree(folder)}>
-              <button class="danger" type="button" onClick={confirmRemoval}>
-                Delete folder
-              </button>
+              <ConfirmButton
+                title="Delete this folder?"
+                text={`Every key that begins with “${folder}” will be deleted${drafts}. They can be restored only${unlessKept} from a backup.`}
+                verb="Delete folder"
+                act={removeAll}
+              >
+                <HeldLocks folder={folder} />
+              </ConfirmButton>
             </IfAllowed>
           )}
         </div>
       </PageHead>
       <WriteFailure error={failure} />
     </>
+  );
+}
+
+function HeldLocks({ folder }: { folder: string }) {
+  const locks = useLive(
+    { path: '/v1/internal/ui/locks', query: { dc: useScope().dc }, isMain: true },
+    (response) => [...readLocks(parseJson(response)).values()].flat(),
+  );
+  const held = locks.value?.filter((key) => key.startsWith(folder)) ?? [];
+  if (held.length === 0) return <Unread of={{ locks: locks.error }} />;
+  return (
+    <p class="note warning" role="alert">
+      Sessions hold {pluralize(held.length, 'lock')} here, such as {held[0]}. Undo does not restore locked
+      keys.
+    </p>
+  );
+}
+
+/** The key that has a folder's name can hold a value like any other. */
+function OwnValue({ folder }: { folder: string }) {
+  const { dc, href } = useScope();
+  const size = useLive({ path: `/v1/kv/${keyPath(folder)}`, query: { dc } }, readStored).value?.bytes.length;
+  if (!size) return null;
+  return (
+    <p class="note">
+      <a href={`${href('kv', ...kvParts({ kind: 'folder', folder }))}?value`}>
+        The key {folder} itself holds {byteSize(size)}
+      </a>
+    </p>
   );
 }
 
@@ -143,35 +177,40 @@ function Listing({ folder, open, isAlone }: ListingProps) {
   );
   return (
     <Loaded live={listing}>
-      {(keys) =>
-        keys.length === 0 && !isAlone ? (
-          <p class="quiet">This folder is empty.</p>
-        ) : keys.length === 0 ? (
-          <EmptyState
-            title={folder === '' ? 'No keys' : 'This folder is empty'}
-            command={`curl -X PUT --data 'hello' ${shellQuote(`${origin}${path}greeting`)}`}
-          >
-            Nothing is stored here, or the token cannot read it. Store a value: {newKey}
-          </EmptyState>
-        ) : (
-          <FilteredList
-            items={keys}
-            search={(key) => ({ name: [lastPart(key)] })}
-            noun={['entry', 'entries']}
-            aside={newKey}
-          >
-            {(found) => <Entries keys={found} open={open} />}
-          </FilteredList>
-        )
-      }
+      {({ keys, hasOwnKey }) => (
+        <>
+          {hasOwnKey && <OwnValue folder={folder} />}
+          {keys.length === 0 && !isAlone ? (
+            <p class="quiet">This folder is empty.</p>
+          ) : keys.length === 0 ? (
+            <div class={hasOwnKey ? 'nothing' : 'nothing missing'}>
+              <EmptyState
+                title={folder === '' ? 'No keys' : 'This folder is empty'}
+                command={`curl -X PUT --data 'hello' ${shellQuote(`${origin}${path}greeting`)}`}
+              >
+                It contains no key that the token can read. Store a value: {newKey}
+              </EmptyState>
+            </div>
+          ) : (
+            <FilteredList
+              items={keys}
+              search={(key) => ({ name: [lastPart(key)] })}
+              noun={['entry', 'entries']}
+              aside={newKey}
+            >
+              {(found) => <Entries keys={found} open={open} />}
+            </FilteredList>
+          )}
+        </>
+      )}
     </Loaded>
   );
 }
 
-function readListing(response: ApiResponse, folder: string): string[] {
-  if (!response.isFound) return [];
-  const { folders, keys } = splitListing(stringList(parseJson(response)), folder);
-  return [...folders, ...keys];
+function readListing(response: ApiResponse, folder: string): { keys: string[]; hasOwnKey: boolean } {
+  const all = stringList(parseJson(response));
+  const { folders, keys } = splitListing(all, folder);
+  return { keys: [...folders, ...keys], hasOwnKey: all.includes(folder) };
 }
 
 /** A virtualized key list: only rows near the viewport are rendered. */

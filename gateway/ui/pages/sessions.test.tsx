@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { AbsenceError, ApiError } from '../api.ts';
-import { showPage } from '../testing/show-page.tsx';
+import { responseOf, showPage } from '../testing/show-page.tsx';
 import { Sessions } from './sessions.tsx';
 
 const session = (ID: string, rest: object) => ({
@@ -45,13 +45,15 @@ test('shows details if exactly one session matches', async () => {
 test('destroys a session only after its consequences are confirmed', async () => {
   const page = await opened('filter=id:b2');
   await page.press('Release');
-  expect(page.journal).toEqual([
+  expect(page.text()).toContain(
     'Destroy export? It holds k/1, k/2. This deletes them, with the stored values. No session can lock them again for 15 s.',
-  ]);
+  );
   expect(page.calls).toEqual([]);
   page.nextResponse = new ApiError(403, 'Permission denied: session:write');
   await page.confirm();
-  expect(page.calls[0]).toMatchObject({ method: 'PUT', path: '/v1/session/destroy/b2' });
+  expect(page.text()).toContain('Its locks could not be read');
+  await page.confirm();
+  expect(page.calls[1]).toMatchObject({ method: 'PUT', path: '/v1/session/destroy/b2' });
   expect(page.text()).toContain('session:write');
 });
 
@@ -67,9 +69,9 @@ test.each([
   expect(page.text()).toContain('export unknown n1');
   expect(page.text()).not.toContain('No keys');
   await page.press('Release');
-  expect(page.journal).toEqual([
+  expect(page.text()).toContain(
     `Destroy export? ${reason} It may hold keys. This deletes them, with the stored values.`,
-  ]);
+  );
 });
 
 test('warns about the keys that ACLs hide', async () => {
@@ -77,5 +79,31 @@ test('warns about the keys that ACLs hide', async () => {
   await page.respond('/v1/session/list', [session('b2', { Behavior: 'delete' })]);
   await page.respond('/v1/internal/ui/locks', [], { isPartial: true });
   await page.press('Release');
-  expect(page.journal[0]).toContain('If it holds keys that your token cannot read, this deletes them');
+  expect(page.text()).toContain('If it holds keys that your token cannot read, this deletes them');
+});
+
+async function releasing() {
+  const page = await showPage(<Sessions />);
+  await page.respond('/v1/session/list', [session('b2', { Behavior: 'delete' })]);
+  await page.respond('/v1/internal/ui/locks', []);
+  await page.press('Release');
+  return page;
+}
+const LOCKS = [{ Key: 'leader', Session: 'b2' }];
+
+test('the open dialog names a lock that the session acquires', async () => {
+  const page = await releasing();
+  expect.soft(page.text()).toContain('It holds no key. Cancel');
+  await page.respond('/v1/internal/ui/locks', LOCKS);
+  expect(page.text()).toMatch(/It holds leader. This deletes it.* has changed .*Release and delete/);
+});
+
+test('asks once more about a lock that the page has not heard of', async () => {
+  const page = await releasing();
+  page.nextResponse = responseOf(LOCKS);
+  await page.confirm();
+  expect(page.calls.filter(({ method }) => method === 'PUT')).toEqual([]);
+  expect(page.text()).toContain('It holds leader');
+  await page.confirm();
+  expect(page.calls.at(-1).path).toBe('/v1/session/destroy/b2');
 });

@@ -2,8 +2,9 @@
 
 import { useState } from 'preact/hooks';
 import { useIsAllowed, writing } from '../acl/permissions.tsx';
-import { type ApiError, parseJson } from '../api.ts';
+import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { readLocks, readSessions, type SessionRow } from '../catalog/sessions.ts';
+import { Confirmation } from '../components/confirmation.tsx';
 import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../components/parts.tsx';
@@ -18,6 +19,7 @@ import { useLive, useScope } from '../scope.ts';
 
 /** The maximum number of keys named in the confirmation dialog. */
 const SHOWN_KEYS = 4;
+const LOCKS_PATH = '/v1/internal/ui/locks';
 const NO_LOCKS = { held: new Map<string, string[]>(), isPartial: false };
 
 interface Row extends SessionRow {
@@ -35,20 +37,32 @@ export function Sessions() {
   const sessions = useLive({ path: '/v1/session/list', query }, (response) =>
     readSessions(parseJson(response)),
   );
-  const locks = useLive({ path: '/v1/internal/ui/locks', query }, (response) => ({
-    held: readLocks(parseJson(response)),
-    isPartial: response.isPartial,
-  }));
+  const locks = useLive({ path: LOCKS_PATH, query }, readHeld);
   const known = locks.error === undefined ? locks : { ...locks, value: NO_LOCKS, error: undefined };
   const changes = useLive({ path: '/v1/history', query: { dc, kind: 'session', limit: 1000 } }, readChanges);
   const begun = new Map(
     changes.value?.map(({ Action, Session = '', Time }) => [`${Action} ${Session}`, Date.parse(Time)]),
   );
   const [failure, setFailure] = useState<unknown>();
+  const [releasingId, askToRelease] = useState<string>();
+  const rowOf = (session: SessionRow): Row => ({
+    ...session,
+    ...locksOf(session, locks.error ?? locks.value ?? NO_LOCKS),
+    beganMs: begun.get(`created ${session.id}`),
+  });
+  const releasing = sessions.value?.find(({ id }) => id === releasingId);
   return (
     <>
       <PageHead title="Sessions" />
       <WriteFailure error={failure} />
+      {releasing && (
+        <ReleaseDialog
+          key={releasing.id}
+          session={rowOf(releasing)}
+          close={() => askToRelease(undefined)}
+          setFailure={setFailure}
+        />
+      )}
       <Loaded live={sessions}>
         {(found) =>
           found.length === 0 ? (
@@ -59,17 +73,10 @@ export function Sessions() {
           ) : (
             // Wait for the locks, or the confirmation dialog would omit affected keys.
             <Loaded live={known}>
-              {({ held, isPartial }) => (
+              {() => (
                 <FilteredList
                   items={found
-                    .map(
-                      (session): Row => ({
-                        ...session,
-                        keys: held.get(session.id) ?? [],
-                        locks: locks.error ?? (isPartial ? 'partial' : 'complete'),
-                        beganMs: begun.get(`created ${session.id}`),
-                      }),
-                    )
+                    .map(rowOf)
                     .sort((a, b) => Number(b.keys.length > 0) - Number(a.keys.length > 0))}
                   search={({ name, id, keys, node }) => ({ name: [name], id: [id], key: keys, node: [node] })}
                   noun={['session', 'sessions']}
@@ -78,7 +85,7 @@ export function Sessions() {
                     <>
                       <Table
                         caption="Sessions"
-                        columns={columns(setFailure)}
+                        columns={columns(askToRelease)}
                         items={shown}
                         keyOf={({ id }) => id}
                       />
@@ -96,7 +103,16 @@ export function Sessions() {
   );
 }
 
-function columns(setFailure: (error: unknown) => void): readonly Column<Row>[] {
+function readHeld(response: ApiResponse): typeof NO_LOCKS {
+  return { held: readLocks(parseJson(response)), isPartial: response.isPartial };
+}
+
+function locksOf({ id }: SessionRow, found: typeof NO_LOCKS | ApiError): Pick<Row, 'keys' | 'locks'> {
+  if (found instanceof ApiError) return { keys: [], locks: found };
+  return { keys: found.held.get(id) ?? [], locks: found.isPartial ? 'partial' : 'complete' };
+}
+
+function columns(askToRelease: (id: string) => void): readonly Column<Row>[] {
   return [
     {
       title: 'Session',
@@ -128,7 +144,7 @@ function columns(setFailure: (error: unknown) => void): readonly Column<Row>[] {
       title: 'Action',
       width: '90px',
       class: 'number',
-      cell: (row) => <Release session={row} setFailure={setFailure} />,
+      cell: (row) => <Release session={row} ask={() => askToRelease(row.id)} />,
     },
   ];
 }
@@ -185,36 +201,65 @@ function NodeLink({ node }: { node: string }) {
   return node === '' ? <span class="quiet">the cluster</span> : <a href={href('nodes', node)}>{node}</a>;
 }
 
-function Release({ session, setFailure }: { session: Row; setFailure: (error: unknown) => void }) {
-  const { announce, call, confirm, dc } = useScope();
-  const { id, name, node } = session;
+function Release({ session: { id, name, node }, ask }: { session: Row; ask: () => void }) {
   if (!useIsAllowed(writing('session', node))) return null;
-  const release = () => {
-    setFailure(undefined);
-    call({ method: 'PUT', path: `/v1/session/destroy/${encodeURIComponent(id)}`, query: { dc } }).then(
-      () => announce(`Destroyed ${name || id}`),
-      setFailure,
-    );
-  };
   return (
-    <button
-      class="plain"
-      type="button"
-      aria-label={`Release ${name || id}`}
-      onClick={() =>
-        confirm({
-          title: `Destroy ${name || 'this session'}?`,
-          text: consequences(session),
-          verb:
-            session.deletes && (session.keys.length > 0 || session.locks !== 'complete')
-              ? 'Release and delete'
-              : 'Release',
-          act: release,
-        })
-      }
-    >
+    <button class="plain" type="button" aria-label={`Release ${name || id}`} onClick={ask}>
       Release
     </button>
+  );
+}
+
+interface ReleaseDialogProps {
+  readonly session: Row;
+  readonly close: () => void;
+  readonly setFailure: (error: unknown) => void;
+}
+
+/** The page's list of locks can lag, so it is read again on confirmation. If it has grown, the dialog asks once more. */
+function ReleaseDialog({ session, close, setFailure }: ReleaseDialogProps) {
+  const { announce, call, dc } = useScope();
+  const [reread, setReread] = useState<Pick<Row, 'keys' | 'locks'>>();
+  const { id, name } = session;
+  const shown = {
+    ...session,
+    ...reread,
+    ...(reread && { keys: [...new Set([...reread.keys, ...session.keys])] }),
+  };
+  const release = async (): Promise<void> => {
+    setFailure(undefined);
+    if (reread === undefined && typeof shown.locks === 'string') {
+      const found = await call({ path: LOCKS_PATH, query: { dc } }).then(
+        readHeld,
+        (error: ApiError) => error,
+      );
+      const now = locksOf(session, found);
+      const named = new Set(shown.keys);
+      if (typeof now.locks !== 'string' || now.keys.some((key) => !named.has(key))) return setReread(now);
+    }
+    close();
+    await call({ method: 'PUT', path: `/v1/session/destroy/${encodeURIComponent(id)}`, query: { dc } });
+    announce(`Destroyed ${name || id}`);
+  };
+  return (
+    <Confirmation
+      key={reread}
+      title={`Destroy ${name || 'this session'}?`}
+      text={consequences(shown)}
+      verb={
+        shown.deletes && (shown.keys.length > 0 || shown.locks !== 'complete')
+          ? 'Release and delete'
+          : 'Release'
+      }
+      close={(isConfirmed) => isConfirmed || close()}
+      act={() => void release().catch(setFailure)}
+    >
+      {reread && (
+        <p class="note warning" role="alert">
+          Nothing was released yet, because its locks may have changed.
+        </p>
+      )}
+    </Confirmation>
   );
 }
 
@@ -223,7 +268,8 @@ function consequences({ deletes, keys, lockDelayMs, locks }: Row): string {
   const effect = deletes ? 'deletes them, with the stored values' : 'releases them';
   if (typeof locks !== 'string') return `${unreadText('its locks', locks)} It may hold keys. This ${effect}.`;
   const hidden = locks === 'partial' ? ` If it holds keys that your token cannot read, this ${effect}.` : '';
-  if (keys.length === 0) return `It holds no key that your token can read.${hidden}`;
+  if (keys.length === 0)
+    return hidden ? `It holds no key that your token can read.${hidden}` : 'It holds no key.';
   const more = keys.length > SHOWN_KEYS ? ` and ${keys.length - SHOWN_KEYS} more` : '';
   const them = keys.length === 1 ? 'it' : 'them';
   const consequence = deletes ? `This deletes ${them}, with the stored values.` : `This releases ${them}.`;

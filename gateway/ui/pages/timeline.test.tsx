@@ -44,11 +44,11 @@ test('the timeline can load older changes and search for names outside the loade
   const page = await showPage(<Timeline parts={[]} />);
   const newest = Array.from({ length: 999 }, (_, i) => ({ ...other, Key: `jobs/${i}` }));
   await page.respond('/v1/history', [...newest, { ...other, Time: '2020-01-02T12:00:00Z' }]);
-  await page.press('Older changes');
-  expect(page.watched('/v1/history')).toMatchObject([{ until: '2020-01-02T12:00:00.000Z' }]);
+  const older = () =>
+    new URLSearchParams(page.find('a.button').getAttribute('href').split('?')[1]).get('until');
+  expect(older()).toBe('2020-01-02T12:00:00.000Z');
   await page.respond('/v1/history', [...newest, { ...other, Key: 'last' }]);
-  await page.press('Older changes');
-  expect(page.watched('/v1/history')).toMatchObject([{ until: '2020-01-02T12:00:11.122Z' }]);
+  expect(older()).toBe('2020-01-02T12:00:11.122Z');
   await page.respond('/v1/history', [...newest, other]);
   await page.type('[type=search]', 'web');
   expect(page.text()).toContain('Nothing matches');

@@ -60,9 +60,13 @@ function History() {
             </EmptyState>
           ) : (
             <>
-              {entries.length === LIMIT && <More entries={entries} />}
+              {(entries.length === LIMIT || query.has('newer')) && <More entries={entries} />}
               <BulkDeletions entries={entries} />
-              <FilteredList items={entries} search={searched} noun={['change', 'changes']}>
+              <FilteredList
+                items={entries}
+                search={(entry) => searched(entry, nameIn(query))}
+                noun={['change', 'changes']}
+              >
                 {(found) => (
                   <Changes
                     caption="Changes"
@@ -90,30 +94,67 @@ function History() {
 
 /** Controls that query beyond the loaded changes, which are all that the text filter searches. */
 function More({ entries }: { entries: readonly HistoryEntry[] }) {
-  const { narrow, query } = useScope();
-  const name = (query.get('filter') ?? '').trim().replace(/^\w+:/, '');
+  const { href, narrow, query } = useScope();
+  const name = nameIn(query);
   const [newest, oldest] = [entries[0]?.Time ?? '', entries.at(-1)?.Time ?? ''];
   // If the whole page has one timestamp, step past it so that paging advances.
   const until = new Date(Date.parse(oldest) - (oldest === newest ? 1 : 0)).toISOString();
+  // `newer` holds the `until` of each page before this one.
+  const newer = query.getAll('newer');
+  const link = (label: string, [last, ...others]: readonly string[]) => {
+    const next = new URLSearchParams([...query].filter(([each]) => each !== 'until' && each !== 'newer'));
+    if (last) next.set('until', last);
+    for (const each of others) next.append('newer', each);
+    return (
+      <a class="button" href={`${href('timeline')}?${next}`}>
+        {label}
+      </a>
+    );
+  };
+  const isFull = entries.length === LIMIT;
+  const subjects = [
+    ['service', name],
+    ['node', name],
+    ['key', name],
+    ['folder', `${name}/`],
+  ] as const;
   return (
     <div class="controls">
-      <span class="quiet">Only {numbers.format(LIMIT)} changes are shown.</span>
-      <button type="button" onClick={() => narrow({ until })}>
-        Older changes
-      </button>
+      {isFull && <span class="quiet">Only {numbers.format(LIMIT)} changes are shown.</span>}
+      {newer.length > 0 && link('Newer changes', newer)}
+      {isFull && link('Older changes', [until, query.get('until') ?? '', ...newer])}
       {name !== '' &&
-        (['service', 'node', 'key'] as const).map((kind) => (
-          <button key={kind} type="button" onClick={() => narrow({ [kind]: name, filter: '' })}>
-            All changes to {kind} {name}
+        subjects.slice(0, name.endsWith('/') ? -1 : undefined).map(([kind, value]) => (
+          <button
+            key={kind}
+            type="button"
+            onClick={() => narrow({ [kind === 'folder' ? 'key' : kind]: value, filter: '' })}
+          >
+            All changes to {kind} {value}
           </button>
         ))}
     </div>
   );
 }
 
-function searched({ By = '', Detail = '', Key = '', Node = '', Service = '', ...entry }: HistoryEntry) {
-  const { ServiceID = '', To = '' } = entry;
-  return { service: [Service, ServiceID], node: [Node], key: [Key], by: [By], detail: [Detail, To] };
+function nameIn(query: URLSearchParams): string {
+  return (query.get('filter') ?? '').trim().replace(/^\w+:/, '');
+}
+
+/** @param wanted a recursive deletion also matches the name of a key that it covers */
+function searched(
+  { By = '', Detail = '', Key = '', Node = '', Service = '', ...entry }: HistoryEntry,
+  wanted: string,
+) {
+  const { Action, Kind, ServiceID = '', To = '' } = entry;
+  const isCovered = Kind === 'key' && Action === 'deleted' && Detail !== '' && wanted.startsWith(Key);
+  return {
+    service: [Service, ServiceID],
+    node: [Node],
+    key: [isCovered ? wanted : Key],
+    by: [By],
+    detail: [Detail, To],
+  };
 }
 
 const LABELS: Readonly<Record<HistoryKind, string>> = {

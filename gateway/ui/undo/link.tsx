@@ -4,6 +4,7 @@ import { describeHistoryEntry, isMoveEntry } from '../../../shared/health/histor
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { pluralize, timeOf } from '../format.ts';
 import { type ChangeRow, groupBulkWrites } from '../history/history.ts';
+import { parentFolder } from '../kv/kv-key.ts';
 import { useScope } from '../scope.ts';
 
 export function UndoLink(entry: ChangeRow) {
@@ -13,8 +14,10 @@ export function UndoLink(entry: ChangeRow) {
   const { FirstTime, Index, Time } = entry;
   const range = {
     since: FirstTime ?? Time,
-    ...(!FirstTime && { 'min-index': `${Index}` }),
+    'min-index': `${Index}`,
     'max-index': `${Index}`,
+    // The history merges the changes of one minute. The page starts with the last of them.
+    ...(FirstTime && { merged: `${Index}` }),
   };
   return (
     <a
@@ -31,30 +34,43 @@ const MAX_BULK_DELETIONS = 3;
 /** Offers one undo for each of the latest bulk deletions. */
 export function BulkDeletions({ entries }: { entries: readonly HistoryEntry[] }) {
   const { clock, href, query } = useScope();
-  const filters = { service: query.get('service') ?? '', node: query.get('node') ?? '' };
-  const deletions = entries.filter(({ Action, Kind }) => Action === 'deleted' && Kind === 'service');
-  const rows = groupBulkWrites(deletions).filter(({ bulk }) => bulk !== undefined);
+  const rows = groupBulkWrites(
+    entries.filter(({ Action, Kind }) => Action === 'deleted' && (Kind === 'service' || Kind === 'key')),
+  ).filter(({ bulk }) => bulk !== undefined);
   if (rows.length === 0) return null;
   return (
     <div class="controls">
-      {rows.slice(0, MAX_BULK_DELETIONS).map(({ Accessor: author = '', By, bulk = [], Index, Time }) => {
-        const range = { 'min-index': `${bulk.at(-1)?.Index}`, 'max-index': `${Index}` };
-        const selectors = new URLSearchParams({
-          ...range,
-          kind: 'service',
-          action: 'deleted',
-          author,
-          ...filters,
-        });
-        return (
-          <a key={Index} class="undo" href={`${href('timeline', 'undo')}?${selectors}`}>
-            Undo {pluralize(bulk.length, 'deregistration')} at {timeOf(Time, clock.nowMs())}
-            {By && ` by ${By}`}
-          </a>
-        );
-      })}
+      {rows
+        .slice(0, MAX_BULK_DELETIONS)
+        .map(({ Accessor: author = '', By, bulk = [], Index, Kind, Time }) => {
+          const filters =
+            Kind === 'key'
+              ? { key: commonFolder(bulk) }
+              : { service: query.get('service') ?? '', node: query.get('node') ?? '' };
+          const range = { 'min-index': `${bulk.at(-1)?.Index}`, 'max-index': `${Index}` };
+          const selectors = new URLSearchParams({
+            ...range,
+            kind: Kind,
+            action: 'deleted',
+            author,
+            ...filters,
+          });
+          return (
+            <a key={Index} class="undo" href={`${href('timeline', 'undo')}?${selectors}`}>
+              Undo {pluralize(bulk.length, Kind === 'key' ? 'deletion' : 'deregistration')}
+              {filters.key && ` in ${filters.key}`} at {timeOf(Time, clock.nowMs())}
+              {By && ` by ${By}`}
+            </a>
+          );
+        })}
     </div>
   );
+}
+
+function commonFolder(entries: readonly HistoryEntry[]): string {
+  let folder = parentFolder(entries[0]?.Key ?? '');
+  for (const { Key = '' } of entries) while (!Key.startsWith(folder)) folder = parentFolder(folder);
+  return folder;
 }
 
 function selectorsOf(entry: HistoryEntry): Record<string, string> | false {
@@ -62,7 +78,7 @@ function selectorsOf(entry: HistoryEntry): Record<string, string> | false {
   if (Kind === 'service') return (!isMoveEntry(entry) || Detail !== '') && { kind: Kind, id: ServiceID };
   // Only a recursive deletion has a detail. Its prefix need not end in a slash.
   if (Kind === 'key' && Action === 'deleted' && Detail !== '')
-    return { kind: Kind, key: Key.slice(0, Key.lastIndexOf('/') + 1), prefix: Key };
+    return { kind: Kind, key: Key.slice(0, Key.lastIndexOf('/') + 1), prefix: Key, action: Action };
   if (Kind === 'key') return (Detail === '' || FirstTime !== undefined) && { kind: Kind, key: Key, id: Key };
   // The entry of a renamed object has its new name, so the index alone selects it.
   const kind = /^(?:prepared-)?(query|policy|role)\//.exec(Key)?.[1];

@@ -1,7 +1,5 @@
 /** Shows the values before and after the changes that the URL selects, and undoes them. */
 
-import { useCallback, useEffect, useState } from 'preact/hooks';
-import type { Send } from '../../../shared/apply/registry.ts';
 import { absenceOf } from '../../../shared/model/api/support.ts';
 import {
   labelOf,
@@ -13,14 +11,15 @@ import {
   undoSummary,
 } from '../../../shared/undo/plan.ts';
 import { restoreAll } from '../../../shared/undo/restore.ts';
-import { ApiError } from '../api.ts';
+import { ApiError, type CallApi } from '../api.ts';
 import { useLocalDatacenter } from '../catalog/local-datacenter.ts';
 import { Messages } from '../components/messages.tsx';
 import { EmptyState, Loaded, PageHead, Unavailable } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { withLocalTimes } from '../format.ts';
-import { useSend } from '../instance-editing/registry.ts';
+import { sendWith } from '../instance-editing/registry.ts';
 import { useWriter } from '../instance-editing/writer.tsx';
+import { useRead } from '../live/use-read.ts';
 import { useAbsence, useScope } from '../scope.ts';
 import { Values } from './values.tsx';
 
@@ -40,51 +39,57 @@ export function UndoPage() {
 }
 
 function Plan({ isLocal }: { isLocal: boolean }) {
-  const { dc, query } = useScope();
-  const sendLocally = useSend();
-  const send = useCallback<Send>(
-    (request) => sendLocally(isLocal ? request : { ...request, query: { ...request.query, dc } }),
-    [sendLocally, isLocal, dc],
-  );
+  const { call, dc, query } = useScope();
+  const callThere: CallApi = (request) =>
+    call(isLocal ? request : { ...request, query: { ...request.query, dc } });
   const writer = useWriter();
-  const [plan, setPlan] = useState<UndoPlan | Error>();
-  useEffect(() => {
-    let isCurrent = !writer.isRunning;
-    const show = (result: UndoPlan | Error) => isCurrent && setPlan(result);
-    setPlan(undefined);
-    if (isCurrent) void readPlan(send, query, isLocal).then(show, show);
-    return () => {
-      isCurrent = false;
-    };
-  }, [send, writer.isRunning]);
+  const plan = useRead(
+    async () => (writer.isRunning ? null : readPlan(callThere, query, isLocal).catch(unlessFailedRequest)),
+    [writer.isRunning],
+  );
   const undo = ({ steps }: UndoPlan) =>
     writer.execute(steps.length, async (options) =>
-      (await restoreAll(send, steps, options)).map(({ item, reason }) => `${labelOf(item)}: ${reason}`),
+      (await restoreAll(sendWith(callThere), steps, options)).map(
+        ({ item, reason }) => `${labelOf(item)}: ${reason}`,
+      ),
     );
   return (
     <>
       {writer.status}
-      {plan instanceof Error ? (
-        <Messages title={failureTitle(plan)} lines={[plan.message]} />
-      ) : (
-        plan && <Preview plan={plan} undo={() => void undo(plan)} />
-      )}
-      {plan === undefined && !writer.isRunning && (
-        <p class="quiet loading" role="status">
-          Loading…
-        </p>
-      )}
+      <Loaded live={plan}>
+        {(found) =>
+          found instanceof Error ? (
+            <Messages
+              title={absenceOf(found) ? 'Not available' : 'No previous values'}
+              lines={[found.message]}
+            />
+          ) : (
+            found &&
+            !writer.isRunning && (
+              <>
+                {query.has('merged') && <MergedChanges plan={found} />}
+                <Preview plan={found} undo={() => void undo(found)} />
+              </>
+            )
+          )
+        }
+      </Loaded>
     </>
   );
 }
 
-function failureTitle(error: Error): string {
-  if (absenceOf(error) !== undefined) return 'Not available';
-  return error instanceof ApiError ? 'The previous values could not be read' : 'No previous values';
+function unlessFailedRequest(error: Error): Error {
+  if (error instanceof ApiError && absenceOf(error) === undefined) throw error;
+  return error;
 }
 
-/** `id` and `prefix` narrow the servers' selection to exact names, and `action` to one kind of change. */
-async function readPlan(send: Send, query: URLSearchParams, isLocal: boolean): Promise<UndoPlan> {
+const HIDDEN_BY_ACLS = 'Objects that the token cannot read are not listed, and will not be restored.';
+
+/**
+ * `id` and `prefix` narrow the servers' selection to exact names, and `action` to one kind of change. `merged`
+ * without `min-index` selects only the last change up to `max-index`.
+ */
+async function readPlan(call: CallApi, query: URLSearchParams, isLocal: boolean): Promise<UndoPlan> {
   const selectors: UndoSelectors = {
     since: query.get('since') ?? '',
     key: query.get('key') ?? '',
@@ -96,6 +101,12 @@ async function readPlan(send: Send, query: URLSearchParams, isLocal: boolean): P
     'max-index': Number(query.get('max-index')),
   };
   if (!selectors['max-index']) throw new Error('Choose a change in the timeline.');
+  let isPartial = false;
+  const send = sendWith(async (request) => {
+    const response = await call(request);
+    isPartial ||= response.isPartial && request.path === '/v1/undo';
+    return response;
+  });
   const { candidates, warnings } = await readUndoPlan(send, selectors);
   const [ids, prefix] = [query.getAll('id'), query.get('prefix') ?? ''];
   const named = candidates.filter(
@@ -104,21 +115,64 @@ async function readPlan(send: Send, query: URLSearchParams, isLocal: boolean): P
       Name.startsWith(prefix) &&
       (ids.length === 0 || ids.includes(Name)),
   );
+  if (query.has('merged') && !query.has('min-index') && named.length > 0)
+    return readPlan(call, withRange(query, lastIndexOf(named), lastIndexOf(named)), isLocal);
   const plan = planOf(named, selectors);
   const remote = plan.steps.filter(({ Before }) => Before.Instance && !isLocal);
   const reason = 'Register it through an agent or gateway of its own datacenter.';
   return {
     ...plan,
-    warnings,
+    warnings: isPartial ? [HIDDEN_BY_ACLS, ...warnings] : warnings,
     steps: plan.steps.filter((step) => !remote.includes(step)),
     skipped: [...plan.skipped, ...remote.map((step) => ({ label: labelOf(step), reason }))],
   };
+}
+
+function lastIndexOf(candidates: readonly UndoCandidate[]): number {
+  return candidates.reduce((last, { Index = 0 }) => Math.max(last, Index), 0);
+}
+
+function withRange(query: URLSearchParams, minIndex: number | undefined, maxIndex: number): URLSearchParams {
+  const changed = new URLSearchParams(query);
+  changed.set('max-index', `${maxIndex}`);
+  if (minIndex === undefined) changed.delete('min-index');
+  else changed.set('min-index', `${minIndex}`);
+  return changed;
+}
+
+/** Steps through the changes that one row of the timeline stands for. */
+function MergedChanges({ plan: { candidates } }: { plan: UndoPlan }) {
+  const { href, query } = useScope();
+  const last = Number(query.get('merged'));
+  const shown = query.get('min-index');
+  const link = (label: string, minIndex: number | undefined, maxIndex: number) => (
+    <a class="button" href={`${href('timeline', 'undo')}?${withRange(query, minIndex, maxIndex)}`}>
+      {label}
+    </a>
+  );
+  const place = shown === '1' ? 'all of them' : shown === `${last}` ? 'the last one' : 'an earlier one';
+  return (
+    <div class="note">
+      <p>
+        The timeline's row stands for several changes.{' '}
+        {shown === null && candidates.length === 0 ? 'No earlier one is kept.' : `This is ${place}.`}
+      </p>
+      <div class="actions">
+        {shown !== '1' &&
+          candidates.length > 0 &&
+          link('Earlier change', undefined, lastIndexOf(candidates) - 1)}
+        {shown !== `${last}` && link('Last change', last, last)}
+        {shown !== '1' && link('All together', 1, last)}
+      </div>
+    </div>
+  );
 }
 
 function Preview({ plan, undo }: { plan: UndoPlan; undo: () => void }) {
   const { clock } = useScope();
   const warnings = plan.warnings.map((line) => withLocalTimes(line, clock.nowMs()));
   const reasons = new Map(plan.skipped.map(({ label, reason }) => [label, reason]));
+  const isSkipped = (candidate: UndoCandidate) => Number(reasons.has(labelOf(candidate)));
   return (
     <section class="plan" aria-label="Plan">
       <Messages title="The plan may be incomplete" status="warning" lines={warnings} />
@@ -135,7 +189,7 @@ function Preview({ plan, undo }: { plan: UndoPlan; undo: () => void }) {
             </button>
             <p role="status">{undoSummary(plan)}</p>
           </div>
-          <Rows items={plan.candidates} step={50}>
+          <Rows items={plan.candidates.toSorted((a, b) => isSkipped(b) - isSkipped(a))} step={50}>
             {(candidate) => <Row candidate={candidate} reason={reasons.get(labelOf(candidate))} />}
           </Rows>
           <p class="quiet">

@@ -196,6 +196,48 @@ describe.runIf(consul && hasTool('chromium'))('in front of Consul', () => {
     });
   });
 
+  test('keys are created, merged, imported and deleted, and a node goes into maintenance', async () => {
+    const { page } = browser;
+    const call = (path: string, body?: unknown) => cluster.call(cluster.servers[0], path, body);
+    const stored = async (key: string) => (await cluster.fetch(cluster.servers[0], `kv/${key}?raw`)).text();
+    await signIn('management');
+    await visit('writer', 'kv/w/create', 'New key');
+    await page.type('#name', 'k');
+    await page.type('#value', 'a\nb\nc\n');
+    await page.press('Create key');
+    await expectShown('created key', 'ModifyIndex');
+    await page.type('#value', 'A\nb\nc\n');
+    await cluster.fetch(cluster.servers[0], 'kv/w/k', { method: 'PUT', body: 'a\nb\nC\n' });
+    await page.press('Merge changes');
+    await page.press('Save');
+    await expect.poll(() => stored('w/k')).toBe('A\nb\nC\n');
+    const path = join(cluster.folder, 'keys.json');
+    writeFileSync(path, JSON.stringify(['w/k', 'w//odd'].map((key) => ({ key, value: btoa('1') }))));
+    await visit('writer', 'kv/w/?import', 'Import');
+    await page.choose('#file', path);
+    await page.press('Preview');
+    await page.press('Apply 2 changes');
+    await page.press('Delete folder');
+    expect((await call('kv/w/?recurse')).map(({ Value }) => atob(Value))).toEqual(['1', '1']);
+    await page.press('Delete folder');
+    await expect.poll(() => stored('w/k')).toBe('');
+
+    const reason = async () => (await call('agent/checks'))._node_maintenance?.Notes;
+    await visit('writer', 'nodes/server1', 'Start maintenance');
+    await page.press('Start maintenance');
+    await page.type('#reason', 'disk');
+    await page.type('#for', '1h');
+    await page.press('Start');
+    await page.until('the refusal', `document.body.innerText.includes('would never end it')`);
+    expect(await reason()).toBeUndefined();
+    await page.press('Start maintenance');
+    await page.type('#reason', 'disk');
+    await page.press('Start');
+    await expect.poll(reason).toBe('disk');
+    await page.press('End maintenance');
+    await expect.poll(reason).toBeUndefined();
+  });
+
   test('no page threw an error', () => {
     expect(browser.page.consoleErrors.filter((text) => !/status of 40[034]/.test(text))).toEqual([]);
   });
