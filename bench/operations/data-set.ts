@@ -22,6 +22,8 @@ const COUNTS = {
   keys: 30_000,
   local: 500,
   sessions: 500,
+  // Consul discards more than 640 at a time.
+  coordinates: 500,
   tokens: 1000,
   others: 200,
 };
@@ -82,7 +84,7 @@ export async function load(call: Call, share: number, agent: string): Promise<Da
     times('keys', (n) => ({ KV: { Verb: 'set', Key: `app/team-${n % FOLDERS}/key-${n}`, Value } })),
   );
   await create('local', 'agent/service/register', localService);
-  await create('nodes', 'coordinate/update', coordinateOf);
+  await create('coordinates', 'coordinate/update', coordinateOf);
   const [session] = await create('sessions', 'session/create', (n) => ({ Name: `s${n}`, TTL: '24h' }));
   const [query] = await create(
     'others',
