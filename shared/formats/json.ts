@@ -20,11 +20,11 @@ const REPLACEMENTS: Readonly<Record<string, string>> = {
  * Renders plain data. Keys keep their order (producers sort maps), bigints become plain digits, keys whose value is
  * undefined are left out, and undefined itself is `null`.
  *
- * @param pretty four spaces of indent and one trailing newline, as for `?pretty`
+ * @param pretty four spaces of indent and one trailing newline, as for `?pretty`, or another indent
  * @throws TypeError for cyclic data
  */
-export function renderJson(value: unknown, pretty: boolean): string {
-  const text = stringify(value, pretty ? 4 : undefined) ?? 'null';
+export function renderJson(value: unknown, pretty: boolean | '\t'): string {
+  const text = stringify(value, pretty === true ? 4 : pretty || undefined) ?? 'null';
   const escaped = MAY_DIFFER.test(text) ? text.replace(DIFFERENCES, replacement) : text;
   return pretty ? `${escaped}\n` : escaped;
 }
@@ -43,7 +43,7 @@ function replacement(match: string): string {
 }
 
 /** The plain call is several times faster than one with a replacer, so bigints are looked for only after it failed. */
-function stringify(value: unknown, indent: number | undefined): string | undefined {
+function stringify(value: unknown, indent: number | string | undefined): string | undefined {
   try {
     return JSON.stringify(value, undefined, indent);
   } catch (error) {

@@ -2,6 +2,8 @@
 
 /** @throws SyntaxError as `JSON.parse` */
 export function parseUint64Json(text: string): unknown {
+  // A reviver makes parsing ten times slower.
+  if (!/\d{16}/.test(text)) return JSON.parse(text);
   return JSON.parse(
     text,
     function keepDigits(_key: string, value: unknown, context?: { source?: string }): unknown {

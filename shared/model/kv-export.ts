@@ -5,5 +5,5 @@ import type { KvEntry } from './kv.ts';
 
 export function renderKvExport(entries: readonly Pick<KvEntry, 'Flags' | 'Key' | 'Value'>[]): string {
   const items = entries.map(({ Flags, Key, Value }) => ({ key: Key, flags: Flags, value: Value ?? '' }));
-  return renderJson(items, true).replace(/^ +/gm, (indent) => '\t'.repeat(indent.length / 4));
+  return renderJson(items, '\t');
 }

@@ -1,7 +1,6 @@
 /** `kv get`: one value, a subtree, or key names. */
 
 import type { KvEntry } from '../../../../shared/model/kv.ts';
-import type { CliIo } from '../../../cli-runtime/io.ts';
 import { printable, printableLine } from '../../../cli-runtime/table.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, text } from '../../command.ts';
@@ -38,11 +37,9 @@ export const command = clientCommand({
     if (flags.recurse) {
       let count = 0;
       for (const batch of await listInBatches(client, key)) {
-        for (const entry of batch) {
-          if (!flags.detailed) io.out(`${printable(entry.Key)}:`);
-          else if (count++ > 0) io.out('\n');
-          print(entry, flags, io);
-        }
+        const separated = (entry: KvEntry) =>
+          flags.detailed ? (count++ > 0 ? '\n' : '') : `${printable(entry.Key)}:`;
+        io.out(Buffer.concat(batch.flatMap((entry) => partsOf(entry, flags, separated(entry)))));
         await io.flush?.();
       }
       return 0;
@@ -50,20 +47,29 @@ export const command = clientCommand({
     if (key === '') throw new Error('Error! Missing KEY argument');
     const entry = await client.kv.get(key);
     if (entry === undefined) throw new Error(`Error! No key exists at: ${key}`);
-    print(entry, flags, io);
+    io.out(Buffer.concat(partsOf(entry, flags)));
     return 0;
   },
 });
 
-/** Writes raw bytes so that binary values are not corrupted. */
-function print(entry: KvEntry, { base64, detailed }: EntryStyle, io: CliIo): void {
-  if (detailed) {
-    const { CreateIndex, Flags, Key, LockIndex, ModifyIndex, Session = '-' } = entry;
-    const rows = Object.entries({ CreateIndex, Flags, Key, LockIndex, ModifyIndex, Session, Value: '' });
-    const text = rows.map(([name, value]) => printable(`${name.padEnd(17)}${value}`)).join('\n');
-    io.out(entry.Value ? text : text.trimEnd());
-  }
-  const value = entry.Value ?? '';
-  io.out(base64 ? value : Buffer.from(value, 'base64'));
-  io.out('\n');
+const NEWLINE = Buffer.from('\n');
+
+/** Raw bytes, so that binary values are not corrupted. */
+function partsOf(entry: KvEntry, { base64, detailed }: EntryStyle, before = ''): Buffer[] {
+  const value = Buffer.from(entry.Value ?? '', base64 ? 'latin1' : 'base64');
+  return [Buffer.from(before + (detailed ? detailsOf(entry) : '')), value, NEWLINE];
+}
+
+function detailsOf({
+  CreateIndex,
+  Flags,
+  Key,
+  LockIndex,
+  ModifyIndex,
+  Session = '-',
+  Value,
+}: KvEntry): string {
+  const rows = Object.entries({ CreateIndex, Flags, Key, LockIndex, ModifyIndex, Session, Value: '' });
+  const text = rows.map(([name, value]) => printable(`${name.padEnd(17)}${value}`)).join('\n');
+  return Value ? text : text.trimEnd();
 }

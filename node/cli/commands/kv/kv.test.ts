@@ -183,6 +183,31 @@ test('export and import round-trip', async () => {
   ]);
 });
 
+test('import writes in transactions, and singly after one has been refused or could not be addressed', async () => {
+  const keys = Array.from({ length: 130 }, (_, n) => (n === 129 ? 'a//b' : `k${n}`));
+  let transactions = 0;
+  const routes: Record<string, Route> = {
+    'PUT /v1/txn': () => (++transactions === 2 ? { status: 409, body: '{}' } : { body: '{}' }),
+    'PUT /v1/kv/*': { body: 'true' },
+  };
+  const run = await kv(
+    ['import', JSON.stringify(keys.map((key) => ({ key, flags: 7, value: 'aGk=' })))],
+    routes,
+  );
+  expect(run).toMatchObject({ code: 1, err: expect.stringContaining('key a//b') });
+  expect(run.out).toBe(
+    keys
+      .slice(0, 129)
+      .map((key) => `Imported: ${key}\n`)
+      .join(''),
+  );
+  const paths = agent?.requests.map(({ path }) => path);
+  expect(paths).toEqual(['/v1/txn', '/v1/txn', ...keys.slice(64, 129).map((key) => `/v1/kv/${key}`)]);
+  expect(JSON.parse(String(agent?.requests[0].body))[63]).toEqual({
+    KV: { Verb: 'set', Key: 'k63', Flags: 7, Value: 'aGk=' },
+  });
+});
+
 test('import stops at the first failure', async () => {
   let writes = 0;
   const routes: Record<string, Route> = {
