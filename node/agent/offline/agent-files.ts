@@ -17,7 +17,7 @@ import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-f
 import { missingFiles, readManifest } from '../manifest/format.ts';
 import { isNodeId } from '../node-id.ts';
 import { decodeTokens } from '../token-file.ts';
-import { verifySnapshot } from './snapshot-file.ts';
+import { verifySnapshot } from './snapshot-source.ts';
 
 /** Far above any valid file: a service or check takes a few hundred bytes. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024;

@@ -1,7 +1,5 @@
 /** Verifies and inspects snapshot archives without a server. */
 
-import { open } from 'node:fs/promises';
-import { Readable } from 'node:stream';
 import { clusterName } from '../../../shared/cluster-identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ObjectSelectors } from '../../../shared/undo/selection.ts';
@@ -11,14 +9,7 @@ import { SnapshotReader, trialLoaderOf } from '../../state/snapshots/snapshot.ts
 import { SnapshotStats } from '../../state/snapshots/snapshot-stats.ts';
 import type { Tables } from '../../state/tables.ts';
 import { selectedObjects } from '../../state/undo/objects.ts';
-
-/** A file's path, or the chunks of an archive. */
-export type SnapshotSource = string | readonly Uint8Array[];
-
-/** Reads the archive in one pass. @throws the errors of `readArchive`, or a file system error */
-export async function verifySnapshot(source: SnapshotSource): Promise<ArchiveMeta> {
-  return readArchive(await streamOf(source), async () => {});
-}
+import { type SnapshotSource, streamOf } from './snapshot-source.ts';
 
 /**
  * Restores the snapshot in memory, as a server would.
@@ -122,8 +113,4 @@ export async function inspectSnapshot(
   });
   take(() => sums.finish());
   return { meta, sums, problem, isFromConsul: head.equals(CONSUL_HEAD) };
-}
-
-async function streamOf(source: SnapshotSource): Promise<Readable> {
-  return typeof source === 'string' ? (await open(source)).createReadStream() : Readable.from(source);
 }

@@ -4,12 +4,9 @@ import { withErrorPrefix } from '../../../shared/errors.ts';
 import { withoutComments } from '../../../shared/formats/json-file.ts';
 import type { ServiceAddress } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { fromTree } from '../../../shared/model/read-tree.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import { printableLine } from '../../cli-runtime/table.ts';
-import { readConfigPath } from '../../config/load.ts';
-import { SETTINGS } from '../../config/settings.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
 import { type Call, type CommandGroup, int, list, pairs, text } from '../command.ts';
@@ -120,6 +117,11 @@ export const command: CommandGroup = {
  * @throws ConfigError, ShapeError
  */
 async function servicesFromFiles(paths: readonly string[]): Promise<Registration[]> {
+  if (paths.length === 0) return [];
+  // These take longer to load than a registration from flags takes to run.
+  const { readConfigPath } = await import('../../config/load.ts');
+  const { SETTINGS } = await import('../../config/settings.ts');
+  const { fromTree } = await import('../../../shared/model/read-tree.ts');
   return paths.flatMap(
     (path) =>
       requestBodyIn(path) ??

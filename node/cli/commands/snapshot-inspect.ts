@@ -2,7 +2,8 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
-import type { SnapshotContents, SnapshotSource } from '../../agent/offline/snapshot-file.ts';
+import type { SnapshotContents } from '../../agent/offline/snapshot-file.ts';
+import type { SnapshotSource } from '../../agent/offline/snapshot-source.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { spacedTable } from '../../cli-runtime/table.ts';
 import { bool, command as defineCommand, int, text } from '../command.ts';

@@ -7,6 +7,7 @@ import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
 import { WARNING_HEADER } from '../../../shared/http/warning-header.ts';
 import { absenceOf, namingAbsence } from '../../../shared/model/api/support.ts';
+import { verifySnapshot } from '../../agent/offline/snapshot-source.ts';
 import { type ApiClient, readChunks } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { table } from '../../cli-runtime/table.ts';
@@ -169,7 +170,6 @@ async function saveToStream(file: string, client: ApiClient, io: CliIo): Promise
     .open({ method: 'GET', path: '/v1/snapshot' })
     .then((response) => readChunks(response, (chunk) => chunks.push(chunk)));
   await withErrorPrefix('Error saving snapshot', download);
-  const { verifySnapshot } = await import('../../agent/offline/snapshot-file.ts');
   const { Index } = await withErrorPrefix('Error verifying snapshot', verifySnapshot(chunks));
   if (isOutput) for (const chunk of chunks) io.out(chunk);
   else await withErrorPrefix('Error writing snapshot', writeFile(file, chunks));
@@ -187,7 +187,6 @@ async function saveTo(file: string, unverified: string, client: ApiClient): Prom
     // An unread response would keep the connection and the process alive.
     response.destroy();
   }
-  const { verifySnapshot } = await import('../../agent/offline/snapshot-file.ts');
   const { Index } = await withErrorPrefix('Error verifying snapshot file', verifySnapshot(unverified));
   await rename(unverified, file).catch((error: unknown) => {
     const names = `${JSON.stringify(unverified)} to ${JSON.stringify(file)}`;
