@@ -5,6 +5,7 @@ import { INTERVAL_MS, type SampleRow } from './metric-reports.ts';
 
 /** The number of recent samples used for quantiles. */
 const RECENT_SAMPLES = 512;
+const NO_SAMPLES = new Float64Array();
 /** Bounds on a counter family's labels, which come from requests. */
 export const MAX_FAMILY_SERIES = 1000;
 const MAX_LABEL_LENGTH = 256;
@@ -173,7 +174,7 @@ export class Series implements Counter, Sample, Gauge {
       metric: this.metric,
       value: this.value ?? this.#allSum + this.#sum,
       count: this.#allCount + this.count,
-      recent: this.#recent?.slice(0, Math.min(this.#recentCount, RECENT_SAMPLES)) ?? new Float64Array(),
+      recent: this.#recent?.subarray(0, this.#recentCount) ?? NO_SAMPLES,
     };
   }
 }

@@ -11,18 +11,40 @@ const QUANTILES = [0.5, 0.9, 0.99];
  * creation, because `increase()` cannot see a series' first value.
  */
 export function prometheusText(metrics: Metrics): string {
-  const lines: string[] = [];
+  const parts: string[] = [];
   let previous = '';
   for (const series of metrics.totals()) {
-    const { help, kind, labels } = series.metric;
-    const name = series.metric.name.replace(/[^a-zA-Z0-9_:]/g, '_');
-    const type = kind === 'sample' ? 'summary' : kind;
-    if (name !== previous) lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`);
-    if (kind === 'sample') lines.push(...summaryLines(name, series));
-    else lines.push(`${name}${inBraces(labels)} ${series.value}`);
+    const { head, lines, name } = renderedOf(series);
+    if (name !== previous) parts.push(head);
+    parts.push(lines);
     previous = name;
   }
-  return lines.map((line) => `${line}\n`).join('');
+  return parts.join('');
+}
+
+interface Rendered {
+  readonly name: string;
+  readonly head: string;
+  readonly lines: string;
+  /** What the lines were made from. */
+  readonly state: readonly number[];
+}
+
+/** Most series do not change between two scrapes. */
+const rendered = new WeakMap<object, Rendered>();
+
+function renderedOf(series: SeriesTotals): Rendered {
+  const { count, metric, recent, value } = series;
+  const state = [count, value, recent.length];
+  const known = rendered.get(metric);
+  if (known?.state.every((each, at) => each === state[at])) return known;
+  const { help, kind, labels } = metric;
+  const name = metric.name.replace(/[^a-zA-Z0-9_:]/g, '_');
+  const lines = kind === 'sample' ? summaryLines(name, series) : [`${name}${inBraces(labels)} ${value}`];
+  const head = `# HELP ${name} ${help}\n# TYPE ${name} ${kind === 'sample' ? 'summary' : kind}\n`;
+  const made = { name, head, lines: [...lines, ''].join('\n'), state };
+  rendered.set(metric, made);
+  return made;
 }
 
 /** A series without any value has no quantiles, which keeps unused routes short. */
