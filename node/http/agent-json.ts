@@ -7,7 +7,13 @@ import { compareUtf8 } from '../lib/go-json.ts';
 
 /** Sorts keys like Go's JSON encoder. */
 export function sortedByKey<T>(map: Readonly<Record<string, T>>): Record<string, T> {
-  return Object.fromEntries(Object.entries(map).sort(([a], [b]) => compareUtf8(a, b)));
+  const keys = Object.keys(map);
+  if (keys.every((key, at) => at === 0 || compareUtf8(keys[at - 1] as string, key) < 0)) return map;
+  return inKeyOrder(Object.entries(map));
+}
+
+export function inKeyOrder<T>(entries: readonly (readonly [string, T])[]): Record<string, T> {
+  return Object.fromEntries(entries.toSorted((a, b) => compareUtf8(a[0], b[0])));
 }
 
 /** Applies `sortedByKey` recursively. */
@@ -20,9 +26,8 @@ export function sortedDeep<T>(value: T): T {
 
 /** Omits indexes and empty mesh fields. Tags and metadata are never null. */
 export function agentService(service: Service, Datacenter: string, ContentHash = ''): AgentService {
-  const { Connect, Kind = '', Meta, Port = 0, Proxy: proxy, Tags, TaggedAddresses = {}, ...rest } = service;
-  return pickSchemaFields<AgentService>(AgentService, {
-    ...rest,
+  const { Connect, Kind = '', Meta, Port = 0, Tags, TaggedAddresses = {} } = service;
+  return pickSchemaFields<AgentService>(AgentService, service, {
     Kind,
     Tags: Tags ?? [],
     Meta: sortedByKey(Meta ?? {}),
@@ -30,16 +35,15 @@ export function agentService(service: Service, Datacenter: string, ContentHash =
     TaggedAddresses: sortedByKey(TaggedAddresses),
     ContentHash,
     Datacenter,
-    ...(Kind !== '' && { Proxy: proxy }),
-    ...(Connect.Native === true && { Connect: { Native: true } }),
+    Proxy: Kind === '' ? undefined : service.Proxy,
+    Connect: Connect.Native === true ? { Native: true } : undefined,
   });
 }
 
 /** A check in the catalog's shape, tags never null. */
 export function agentCheck(check: HealthCheck): HealthCheck {
   const ServiceTags = check.ServiceTags ?? [];
-  return pickSchemaFields<HealthCheck>(HealthCheck, {
-    ...check,
+  return pickSchemaFields(HealthCheck, check, {
     ServiceTags,
     CreateIndex: 0,
     ModifyIndex: 0,

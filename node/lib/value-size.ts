@@ -22,12 +22,17 @@ export function valueSize(value: unknown): number {
  * @param limit counting stops above it, so that the cost is bounded
  */
 export function encodedSize(value: unknown, limit: number): number {
-  if (typeof value === 'string' || value instanceof Uint8Array) return SLOT_BYTES + value.length;
+  if (typeof value === 'string') return SLOT_BYTES + value.length;
+  return typeof value === 'object' && value !== null ? containerSize(value, limit) : SLOT_BYTES;
+}
+
+function containerSize(value: object, limit: number): number {
   let bytes = SLOT_BYTES;
   if (Array.isArray(value))
     for (let at = 0; at < value.length && bytes <= limit; at++)
       bytes += encodedSize(value[at], limit - bytes);
-  else if (typeof value === 'object')
+  else if (ArrayBuffer.isView(value)) bytes += value.byteLength;
+  else
     for (const name in value) {
       // The names of a schema's fields are short, and MessagePack writes them once. Users choose those of maps.
       bytes +=

@@ -74,13 +74,13 @@ export interface ReadPermission<Args, Result> {
   /**
    * Callers with equal read access to the resources in `by` share a response. `keep` returns the visible part
    * or throws a denial; it receives lists in chunks. With `parts`, the response is aggregated from filtered
-   * data; see `ReadHandler.parts`.
+   * data; see `ReadHandler.parts`. With `query`, `ReadHandler.queryFiltered` skips what is hidden.
    */
   readonly filter?: {
     readonly by: readonly Dependence[];
     /** Whether the arguments test nodes that the result does not show, so that `keep` cannot hide them. */
     readonly testsNodes?: (args: Args) => boolean;
-    readonly keep: ((value: Result, aclFilter: AclFilter, args: Args) => Result) | 'parts';
+    readonly keep: ((value: Result, aclFilter: AclFilter, args: Args) => Result) | 'parts' | 'query';
   };
 }
 
@@ -335,19 +335,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   },
 
   kvGet: { needs: ({ key }) => [reading('key', key)] },
-  kvList: {
-    needs: ({ prefix }, facts) => listing(prefix, facts),
-    filter: {
-      by: ['key'],
-      keep: (entries, aclFilter) => aclFilter.list(entries, ({ Key }) => aclFilter.canRead('key', Key)),
-    },
-  },
+  kvList: { needs: ({ prefix }, facts) => listing(prefix, facts), filter: { by: ['key'], keep: 'query' } },
   kvListKeys: {
     needs: ({ prefix }, facts) => listing(prefix, facts),
-    filter: {
-      by: ['key'],
-      keep: (keys, aclFilter) => aclFilter.list(keys, (key) => aclFilter.canRead('key', key)),
-    },
+    filter: { by: ['key'], keep: 'query' },
   },
   kvApply: {
     needs: ({ key, verb }) => [verb === 'delete-tree' ? writingTree(key) : writing('key', key)],

@@ -33,12 +33,14 @@ export interface ReadHandler<Args, Result> {
   query(tables: Tables, args: Args): HandlerResult<Result> | Steps<HandlerResult<Result>>;
   /** Replaces `query` if the view's result cannot be derived from the unfiltered one. Returns undefined if it can. */
   queryVisible?(tables: Tables, args: Args, view: AclView): Steps<HandlerResult<Result>> | undefined;
+  /** Replaces `query` and the response filter for ACL-filtered callers, where hidden items are costly to build. */
+  queryFiltered?(tables: Tables, args: Args, view: AclView): Steps<HandlerResult<Result>>;
   /** For ACL-filtered callers: the underlying query, and how to aggregate its filtered result. */
   parts?(args: Args): Aggregation<Result> | undefined;
 }
 
 /** A list result may be a `LazyList`, which builds its items during rendering. */
-type HandlerResult<Result> = QueryResult<
+export type HandlerResult<Result> = QueryResult<
   Result | (Result extends readonly (infer Item)[] ? LazyList<Item> : never)
 >;
 

@@ -183,14 +183,18 @@ export function linked<T>(tables: Tables, kind: NamedKind<T>, links: readonly Ac
 
 /** The response form of a token or role: links carry current names, and dangling ones are omitted. */
 export function withResolvedLinks<T extends AclToken | AclRole>(tables: Tables, stored: T): T {
-  const links = (kind: NamedKind<Named>, given: readonly AclLink[]) =>
-    linked(tables, kind, given).map(({ ID, Name }) => ({ ID, Name }));
-  const entries = Object.entries(stored).flatMap(([key, value]: [string, unknown]) => {
-    if (key !== 'Policies' && key !== 'Roles') return [[key, value]];
-    const present = links((key === 'Roles' ? ROLES : POLICIES) as NamedKind<Named>, value as AclLink[]);
-    return present.length === 0 ? [] : [[key, present]];
-  });
-  return Object.fromEntries(entries) as T;
+  let resolved = stored;
+  for (const [field, kind] of [
+    ['Policies', POLICIES],
+    ['Roles', ROLES],
+  ] as const) {
+    const given = (stored as AclToken)[field];
+    if (given === undefined) continue;
+    const present = linked(tables, kind as NamedKind<Named>, given).map(({ ID, Name }) => ({ ID, Name }));
+    resolved = { ...resolved, [field]: present };
+    if (present.length === 0) Reflect.deleteProperty(resolved, field);
+  }
+  return resolved;
 }
 
 export function setAuthMethod(change: Change, given: Unindexed<AuthMethod>): AuthMethod {

@@ -266,11 +266,20 @@ export function isOmitted(field: Schema, value: unknown): boolean {
   return value === '' || value === 0 || value === false || isEmptyJson(value);
 }
 
-/** Copies the schema's fields in schema order, dropping omitted ones. */
-export function pickSchemaFields<T>({ fields }: StructSchema<T>, value: T): T {
-  const given = value as Readonly<Record<string, unknown>>;
-  const retained = Object.entries(fields).filter(([name, field]) => !isOmitted(field, given[name]));
-  return Object.fromEntries(retained.map(([name]) => [name, given[name]])) as T;
+/** Copies the schema's fields in schema order, dropping omitted ones. @param changes replace those of `value` */
+export function pickSchemaFields<T>(
+  { fields }: StructSchema<T>,
+  value: T | { readonly [Field in keyof T]?: unknown },
+  changes?: { readonly [Field in keyof T]?: T[Field] | undefined },
+): T {
+  const picked: Record<string, unknown> = {};
+  for (const name in fields) {
+    const member = ((changes && name in changes ? changes : value) as Readonly<Record<string, unknown>>)[
+      name
+    ];
+    if (!isOmitted(fields[name] as Schema, member)) picked[name] = member;
+  }
+  return picked as T;
 }
 
 export const isList = (schema: Schema): schema is ListSchema => schema.is === 'list';

@@ -8,7 +8,7 @@ import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts'
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
 import { runInTurns } from '../../lib/steps.ts';
-import { agentCheck, sortedByKey } from '../agent-json.ts';
+import { agentCheck, inKeyOrder } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permitWrite } from '../authorize.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -47,7 +47,7 @@ async function list(request: HttpRequest): Promise<Reply> {
   const { headers, items } = await filterByAcl(request, 'agentChecks', listed);
   const matching = await runInTurns(matchingItems(filter, items));
   const shown = matching.map((check): [string, unknown] => [check.CheckID, agentCheck(check)]);
-  return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
+  return jsonReply(inKeyOrder(shown), request.isPretty, headers);
 }
 
 async function register(request: HttpRequest): Promise<Reply> {

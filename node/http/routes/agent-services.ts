@@ -19,7 +19,7 @@ import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
 import { runInTurns } from '../../lib/steps.ts';
 import { catalogServiceNodes } from '../../rpc/endpoints.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
-import { agentService, sortedByKey } from '../agent-json.ts';
+import { agentService, inKeyOrder } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
@@ -61,7 +61,7 @@ async function list(request: HttpRequest): Promise<Reply> {
   const { datacenter } = request.context.config;
   const matching = await runInTurns(matchingItems(filter, items));
   const shown = matching.map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
-  return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
+  return jsonReply(inKeyOrder(shown), request.isPretty, headers);
 }
 
 async function definitions(request: HttpRequest): Promise<Reply> {

@@ -220,11 +220,11 @@ describe('the work of a filter', () => {
     let seconds = 0;
     const clock = { monotonicMs: () => 1000 * seconds++ };
     const long = 'a'.repeat(4096);
-    expect([...matchingItems(filter, checks(4, long), clock)]).toHaveLength(4);
-    expect(() => runToCompletion(matchingItems(filter, checks(9, long), clock))).toThrow(
+    expect([...matchingItems(filter, checks(4, long), undefined, clock)]).toHaveLength(4);
+    expect(() => runToCompletion(matchingItems(filter, checks(9, long), undefined, clock))).toThrow(
       'the filter takes too long',
     );
-    expect([...matchingItems(filter, checks(100, 'short'), clock)]).toHaveLength(0);
+    expect([...matchingItems(filter, checks(100, 'short'), undefined, clock)]).toHaveLength(0);
   });
 
   it.each([

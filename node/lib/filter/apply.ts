@@ -49,19 +49,21 @@ export function* filterInSteps<T, List extends Sliceable<T>>(
 }
 
 /**
+ * @param shown returns what the expression tests, so that this need not be kept
  * @param clock defaults to the real clock, because the limit bounds actual CPU time
  * @throws ConsulError if evaluation exceeds the time limit, which a crafted regular expression can cause
  */
 export function* matchingItems<T>(
   filter: Filter,
   items: Sliceable<T>,
+  shown: (item: T) => unknown = (item) => item,
   { monotonicMs }: Pick<Clock, 'monotonicMs'> = realEnv.clock,
 ): Steps<T[]> {
   const matching: T[] = [];
   let [leftMs, stepStartMs, work] = [TIME_LIMIT_MS, monotonicMs(), 0];
   for (let at = 0; at < items.length; at += CHUNK_ITEMS)
     for (const item of items.slice(at, at + CHUNK_ITEMS)) {
-      if (filter(item)) matching.push(item);
+      if (filter(shown(item))) matching.push(item);
       work += ITEM_WORK + filter.meter.used;
       if (work < WORK_PER_STEP) continue;
       leftMs -= monotonicMs() - stepStartMs;

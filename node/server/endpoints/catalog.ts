@@ -229,5 +229,10 @@ function serviceNames(
   canReadNode?: (node: string) => boolean,
 ): Steps<QueryResult<Record<string, string[]>>> {
   const compiled = filter ? compileFilter(ServiceNode, filter) : undefined;
-  return listServices(tables, nodeMeta, compiled && ((all) => matchingItems(compiled, all)), canReadNode);
+  return listServices(
+    tables,
+    nodeMeta,
+    compiled && ((rows, entryOf) => matchingItems(compiled, rows, entryOf)),
+    canReadNode,
+  );
 }

@@ -1,11 +1,11 @@
 /** `Internal.*` and look-ups by address: reads of the catalog as a whole. */
 
-import { HealthEntry, type Service } from '../../../shared/model/catalog.ts';
+import { HealthEntry } from '../../../shared/model/catalog.ts';
 import type { Schema } from '../../../shared/model/schema.ts';
 import { NodeInfo } from '../../../shared/model/ui.ts';
 import { filterInSteps } from '../../lib/filter/apply.ts';
 import type { Sliceable } from '../../lib/lazy-list.ts';
-import { mapInChunks, type Steps } from '../../lib/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import {
   catalogServiceAtAddress,
   internalNodeDump,
@@ -16,8 +16,13 @@ import {
   internalUnknownHealth,
   operatorUsage,
 } from '../../rpc/endpoints.ts';
-import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/catalog/dump-queries.ts';
-import { usageCounts } from '../../state/catalog/instances.ts';
+import {
+  nodeDump,
+  nodeInfo,
+  serviceAtAddress,
+  serviceDump,
+  usage,
+} from '../../state/catalog/dump-queries.ts';
 import { outages } from '../../state/catalog/outages.ts';
 import { summarizeServices } from '../../state/catalog/service-summaries.ts';
 import { unknownHealth } from '../../state/catalog/unknown-health.ts';
@@ -45,12 +50,7 @@ export const dumpHandlers = [
   ),
   readFromTables(internalOutages, outages),
   readFromTables(internalUnknownHealth, unknownHealth),
-  readFromTables(operatorUsage, function* (tables) {
-    const counts = usageCounts(tables);
-    const result = yield* serviceDump(tables);
-    const services = yield* mapInChunks(result.value, (chunk) => chunk.map((entry) => entry.Service));
-    return { ...result, value: { ...usageOf(services), ...counts, Nodes: tables.nodes.size } };
-  }),
+  readFromTables(operatorUsage, usage),
   // An expression must not see the hidden services of a visible node.
   aggregated(
     dumpedNodes,
@@ -69,11 +69,4 @@ function* filtered<T, List extends Sliceable<T>>(
 ): Steps<QueryResult<List | T[]>> {
   const result = yield* source;
   return { ...result, value: yield* filterInSteps(shape, filter, result.value) };
-}
-
-function usageOf(services: readonly Service[]) {
-  return {
-    Services: new Set(services.map((service) => service.Service)).size,
-    ServiceInstances: services.length,
-  };
 }

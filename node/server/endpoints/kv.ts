@@ -2,6 +2,7 @@
 
 import { refused } from '../../../shared/errors.ts';
 import type { Steps } from '../../lib/steps.ts';
+import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import { internalLocks, type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { type Change, prefixed } from '../../state/change.ts';
 import { packBytes } from '../../state/collections/packed-bytes.ts';
@@ -15,9 +16,11 @@ import {
   setKeyIfUnchanged,
   unlockKey,
 } from '../../state/kv/kv.ts';
-import { entriesUnder, heldKeys, keyEntry, keysStarting } from '../../state/kv/kv-queries.ts';
+import { entriesUnder, heldKeys, type KeyTest, keyEntry, keysStarting } from '../../state/kv/kv-queries.ts';
+import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
-import { aggregated, readFromTables, writeByCommand } from './define.ts';
+import type { HandlerResult, ReadHandler } from '../handlers.ts';
+import { readFromTables, writeByCommand } from './define.ts';
 
 /** Carries only the fields that the verb needs, since this is the most frequent log entry. */
 type KvFields = Pick<KvApplyArgs, 'verb' | 'key'> & Partial<KvApplyArgs> & { readonly nowMs?: number };
@@ -28,20 +31,11 @@ const kv = logCommand(
   (tables, { verb, key }) => verb === 'delete-tree' && isLongTreeDelete(tables, key),
 );
 
-const keyList = readFromTables(kvListKeys, (tables, args) =>
-  keysStarting(tables, args.prefix, args.separator),
-);
-
 export const kvHandlers = [
   readFromTables(kvGet, (tables, args) => keyEntry(tables, args.key)),
-  readFromTables(kvList, (tables, args) => entriesUnder(tables, args.prefix)),
+  listing(kvList, (tables, { prefix }, canRead) => entriesUnder(tables, prefix, canRead)),
+  listing(kvListKeys, (tables, args, canRead) => keysStarting(tables, args.prefix, args.separator, canRead)),
   readFromTables(internalLocks, heldKeys),
-  aggregated(
-    keyList,
-    keyList,
-    ({ prefix, separator }) => (separator === '' ? undefined : { prefix, separator: '' }),
-    cutKeys,
-  ),
   writeByCommand(kvApply, [kv], (args, { env }) => {
     const { verb, key, value, flags, index, session } = args;
     if (key === '' && verb !== 'delete-tree') throw refused('Must provide key');
@@ -62,16 +56,15 @@ export const kvHandlers = [
   }),
 ];
 
-/** Truncates keys at the separator and deduplicates them, as `keysStarting` does. */
-function cutKeys(
-  keys: readonly string[],
-  { prefix, separator }: { readonly prefix: string; readonly separator: string },
-): string[] {
-  const cut = keys.map((key) => {
-    const end = key.indexOf(separator, prefix.length);
-    return end < 0 ? key : key.slice(0, end + separator.length);
-  });
-  return [...new Set(cut)];
+function listing<Args, Result>(
+  endpoint: ReadEndpoint<Args, Result>,
+  list: (tables: Tables, args: Args, canRead?: KeyTest) => Steps<HandlerResult<NoInfer<Result>>>,
+): ReadHandler<Args, Result> {
+  return {
+    ...readFromTables(endpoint, list),
+    queryFiltered: (tables, args, { authorizer }) =>
+      list(tables, args, (key) => authorizer.allows('key', 'read', key)),
+  };
 }
 
 function applyKv(change: Change, fields: KvFields): boolean | Steps<boolean> {

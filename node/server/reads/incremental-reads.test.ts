@@ -21,7 +21,7 @@ class Slow {
   begun = 0;
   #index = 10;
   readonly #handler: AnyReadHandler = {
-    endpoint: { kind: 'read', name: 'KVS.List' },
+    endpoint: { kind: 'read', name: 'Internal.Locks' },
     query: (tables) => {
       this.begun++;
       return entriesUnder(tables, 'a/');
@@ -245,7 +245,7 @@ test('blocking queries keep their rendered bodies only up to the limit in bytes'
   const set = (index: number, value: string) =>
     store.change(index, 0, (change) => setKey(change, { key: 'a/1', value, flags: 0 }));
   const cache = new ReadCache(store, simulatedEnv(1), { maxBytes: 100_000, maxEntries: 10, maxWaiters: 10 });
-  const handler = { endpoint: { name: 'KVS.List' }, query: (tables) => entriesUnder(tables, 'a/') };
+  const handler = { endpoint: { name: 'Internal.Locks' }, query: (tables) => entriesUnder(tables, 'a/') };
   const bodyOf = (n: number) => cache.current(handler, { n }).json({}, false).body;
   set(5, 'v'.repeat(30_000));
   const watchers = [0, 1, 2].map((n) => ({

@@ -134,6 +134,7 @@ export class QueryRunner {
     view: AclView,
     moment: PointInTimeView,
   ): Steps<QueryResult<unknown>> {
+    if (handler.queryFiltered) return yield* handler.queryFiltered(moment.tables, args as never, view);
     const parts = handler.parts?.(args as never);
     if (parts !== undefined) {
       const found = yield* this.#part({ ...parts, view }, moment);

@@ -4,11 +4,11 @@ import type { Clock } from '../../../shared/env.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { runToCompletion } from '../../lib/steps.ts';
-import { type AclView, filterResult } from '../../rpc/access.ts';
+import type { AclView } from '../../rpc/access.ts';
 import { deleteKey, deleteTree, setKey } from '../../state/kv/kv.ts';
 import { entriesUnder } from '../../state/kv/kv-queries.ts';
 import { Store } from '../../state/store.ts';
-import type { AnyReadHandler } from '../handlers.ts';
+import { kvHandlers } from '../endpoints/kv.ts';
 import { ReadCache } from './read-cache.ts';
 
 const STEPS = 400;
@@ -20,17 +20,14 @@ const VIEWS: readonly (AclView | undefined)[] = [
 ];
 const QUERIES = PREFIXES.flatMap((prefix) => VIEWS.map((view) => ({ prefix, view })));
 
-const LIST: AnyReadHandler = {
-  endpoint: { kind: 'read', name: 'KVS.List' },
-  query: (tables, args: { prefix: string }) => entriesUnder(tables, args.prefix),
-};
+const LIST = kvHandlers.find(({ endpoint }) => endpoint.name === 'KVS.List');
 
 /** The expected result of each query, evaluated synchronously on the current state. */
 function expected(store: Store): { readonly index: number; readonly text: string }[] {
   return QUERIES.map(({ prefix, view }) => {
     const found = runToCompletion(entriesUnder(store.tables, prefix));
     const index = Math.max(1, store.lowestIndex, found.indexOf(store.tables));
-    const { value } = view ? runToCompletion(filterResult('KVS.List', found.value, { prefix }, view)) : found;
+    const value = found.value.all().filter(({ Key }) => view?.authorizer.allows('key', 'read', Key) ?? true);
     return { index, text: JSON.stringify(value) };
   });
 }
@@ -87,7 +84,7 @@ test.each([1, 2, 4, 29])(
         ? queryCache.current(LIST, { prefix }, view)
         : queryCache.block(LIST, { prefix }, options, view));
       waiting.delete(wait);
-      const got = { index: answer.index, text: JSON.stringify(answer.found.value) };
+      const got = { index: answer.index, text: JSON.stringify(answer.found.value.all()) };
       const possible = history.slice(from).map((moment) => moment[which]);
       if (!possible.some((each) => each?.index === got.index && each.text === got.text))
         throw new Error(

@@ -1,7 +1,6 @@
 /** Reads of the catalog: nodes, service names, instances. Results are in Consul's wire form and order. */
 
 import type { Node, Service, ServiceNode } from '../../../shared/model/catalog.ts';
-import { LazyList, type Sliceable } from '../../lib/lazy-list.ts';
 import { mapInChunks, type Steps } from '../../lib/steps.ts';
 import { keysUnder, nameKey } from '../collections/byte-text.ts';
 import { ALL } from '../collections/ordered-map.ts';
@@ -55,7 +54,8 @@ function allNames(tables: Tables): Map<string, string[]> {
   return names;
 }
 
-type SelectInstances = (all: Sliceable<ServiceNode>) => Steps<ServiceNode[]>;
+type Row = readonly [Node, Service];
+type SelectInstances = (rows: readonly Row[], entryOf: (row: Row) => ServiceNode) => Steps<Row[]>;
 
 /** Its services are still listed, because their names need no `node:read`. */
 const HIDDEN_NODE = { ID: '', Node: '', Address: '', TaggedAddresses: null, Meta: null };
@@ -66,19 +66,19 @@ function* namesOnNodes(
   canReadNode: (node: string) => boolean,
   select: SelectInstances | undefined,
 ): Steps<Map<string, string[]>> {
-  const rows: (readonly [Node, Service])[] = [];
-  yield* tables.instances.scanInSteps(ALL, ({ nodeKey, service }) => {
-    const { node } = nodeOf(tables, nodeKey);
+  const rows: Row[] = [];
+  for (const { key, node } of yield* tables.nodes.valuesInSteps(ALL)) {
     const visible = canReadNode(node.Node) ? node : { ...node, ...HIDDEN_NODE };
-    if (hasMeta(visible, nodeMeta)) rows.push([visible, service]);
-  });
-  const all = LazyList.of(rows, ([node, service]) => flatService(node, service));
+    if (!hasMeta(visible, nodeMeta)) continue;
+    yield* tables.instances.scanInSteps(keysUnder(key), ({ service }) => rows.push([visible, service]));
+  }
   const names = new Map<string, Set<string>>();
-  yield* mapInChunks(select ? yield* select(all) : all, (instances) => {
-    for (const { ServiceName, ServiceTags } of instances) {
-      const tags = names.get(ServiceName) ?? new Set();
-      for (const tag of ServiceTags ?? []) tags.add(tag);
-      names.set(ServiceName, tags);
+  const matching = select ? yield* select(rows, ([node, service]) => flatService(node, service)) : rows;
+  yield* mapInChunks(matching, (chunk) => {
+    for (const [, { Service, Tags }] of chunk) {
+      const tags = names.get(Service) ?? new Set();
+      for (const tag of Tags ?? []) tags.add(tag);
+      names.set(Service, tags);
     }
     return [];
   });
@@ -224,8 +224,9 @@ function hasTags(service: Service, wantedLowerCase: readonly string[]): boolean 
   return wantedLowerCase.every((tag) => tags.has(tag));
 }
 
+/** Assigns the fields that follow an optional one, because a spread in the middle of a literal is ten times slower. */
 function flatService(node: Node, service: Service): ServiceNode {
-  return {
+  const flat: { -readonly [Field in keyof ServiceNode]?: ServiceNode[Field] } = {
     ID: node.ID,
     Node: node.Node,
     Address: node.Address,
@@ -237,17 +238,18 @@ function flatService(node: Node, service: Service): ServiceNode {
     ServiceName: service.Service,
     ServiceTags: service.Tags ?? [],
     ServiceAddress: service.Address,
-    ...(service.TaggedAddresses === undefined ? {} : { ServiceTaggedAddresses: service.TaggedAddresses }),
-    ServiceWeights: service.Weights,
-    ServiceMeta: service.Meta ?? {},
-    ServicePort: service.Port ?? 0,
-    ...(service.Ports === undefined ? {} : { ServicePorts: service.Ports }),
-    ServiceSocketPath: service.SocketPath ?? '',
-    ServiceEnableTagOverride: service.EnableTagOverride,
-    ServiceProxy: service.Proxy,
-    ServiceConnect: service.Connect,
-    ServiceLocality: service.Locality ?? null,
-    CreateIndex: service.CreateIndex,
-    ModifyIndex: service.ModifyIndex,
   };
+  if (service.TaggedAddresses !== undefined) flat.ServiceTaggedAddresses = service.TaggedAddresses;
+  flat.ServiceWeights = service.Weights;
+  flat.ServiceMeta = service.Meta ?? {};
+  flat.ServicePort = service.Port ?? 0;
+  if (service.Ports !== undefined) flat.ServicePorts = service.Ports;
+  flat.ServiceSocketPath = service.SocketPath ?? '';
+  flat.ServiceEnableTagOverride = service.EnableTagOverride;
+  flat.ServiceProxy = service.Proxy;
+  flat.ServiceConnect = service.Connect;
+  flat.ServiceLocality = service.Locality ?? null;
+  flat.CreateIndex = service.CreateIndex;
+  flat.ModifyIndex = service.ModifyIndex;
+  return flat as ServiceNode;
 }

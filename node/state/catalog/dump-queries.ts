@@ -15,7 +15,7 @@ import { topic } from '../topics.ts';
 import { nodeOf } from './catalog-queries.ts';
 import { checksOn } from './checks.ts';
 import { healthEntry } from './health-queries.ts';
-import { instancesOn } from './instances.ts';
+import { instancesOn, usageCounts } from './instances.ts';
 
 const CATALOG = ['nodes', 'services', 'checks'] as const;
 const EVERYTHING = [topic.nodes, topic.services, topic.checksInState('any')];
@@ -33,6 +33,15 @@ export function* serviceDump(tables: Tables): Steps<QueryResult<LazyList<HealthE
     healthEntry(nodes.get(instance.nodeKey) as NodeRecord, instance),
   );
   return resultFrom(CATALOG, EVERYTHING, value, 8 * value.length);
+}
+
+export function* usage(tables: Tables) {
+  let Services = 0;
+  yield* tables.serviceTags.scanInSteps(ALL, ({ tag }) => {
+    if (tag === undefined) Services++;
+  });
+  const counts = { Services, ServiceInstances: tables.instances.size, ...usageCounts(tables) };
+  return resultFrom(CATALOG, EVERYTHING, { ...counts, Nodes: tables.nodes.size });
 }
 
 /** Every node with its services and checks, ordered by name. */

@@ -203,10 +203,11 @@ export class OrderedMap<V> {
           ahead.push(node.children[at] as TreeNode<V>);
         continue;
       }
-      for (let at = lowerBound(node.keys, from); at < node.keys.length; at++) {
-        const key = node.keys[at] as string;
-        if ((to !== undefined && key >= to) || visit(node.values[at] as V, key) === false) return;
-      }
+      const { keys, values } = node;
+      const end = to === undefined || (keys.at(-1) ?? '') < to ? keys.length : lowerBound(keys, to);
+      for (let at = (keys[0] ?? '') >= from ? 0 : lowerBound(keys, from); at < end; at++)
+        if (visit(values[at] as V, keys[at] as string) === false) return;
+      if (end < keys.length) return;
       yield;
     }
   }

@@ -30,9 +30,7 @@ export function packedLength(packed: PackedBytes): number {
 
 /** Standard base64 with padding. */
 export function packedToBase64(packed: PackedBytes): string {
-  return typeof packed === 'string'
-    ? Buffer.from(packed, 'latin1').toString('base64')
-    : viewOf(packed).toString('base64');
+  return typeof packed === 'string' ? btoa(packed) : viewOf(packed).toString('base64');
 }
 
 export function isSamePacked(a: PackedBytes, b: PackedBytes): boolean {

@@ -147,7 +147,7 @@ class Source {
     const entry = { Index, Time: new Date(TimeMs).toISOString(), Kind: this.#kind, Action };
     for (const name of OPTIONAL) {
       const value = name === 'FirstTime' ? FirstTimeMs && new Date(FirstTimeMs).toISOString() : found[name];
-      if (value) Object.assign(entry, { [name]: value });
+      if (value) (entry as Record<string, unknown>)[name] = value;
     }
     return entry;
   }

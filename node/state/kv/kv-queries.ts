@@ -24,17 +24,20 @@ export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
   };
 }
 
+/** Whether the caller may read the key. */
+export type KeyTest = (key: string) => boolean;
+
 /** All entries whose keys start with the prefix, ascending by bytes. */
-export function* entriesUnder(tables: Tables, prefix: string): Steps<QueryResult<LazyList<KvEntry>>> {
+export function* entriesUnder(
+  tables: Tables,
+  prefix: string,
+  canRead?: KeyTest,
+): Steps<QueryResult<LazyList<KvEntry>>> {
   const records: KvRecord[] = [];
-  let newest = 0;
-  yield* tables.kv.scanInSteps(keysFrom(byteText(prefix)), (record) => {
-    records.push(record);
-    newest = Math.max(newest, record.modifyIndex);
-  });
+  const found = yield* scanUnder(tables, prefix, canRead, (record) => records.push(record));
   return {
+    ...found,
     value: LazyList.of(records, entryOf),
-    ...(yield* changesUnder(tables, prefix, newest)),
     weightBytes: ENTRY_WEIGHT_BYTES + 8 * records.length,
   };
 }
@@ -47,27 +50,37 @@ export function* keysStarting(
   tables: Tables,
   prefix: string,
   separator: string,
+  canRead?: KeyTest,
 ): Steps<QueryResult<string[]>> {
   const value: string[] = [];
-  let newest = 0;
   let weightBytes = ENTRY_WEIGHT_BYTES;
   const prefixBytes = byteText(prefix);
   const separatorBytes = byteText(separator);
-  let last: string | undefined;
-  yield* tables.kv.scanInSteps(keysFrom(prefixBytes), (record, key) => {
-    newest = Math.max(newest, record.modifyIndex);
+  let folder: string | undefined;
+  const found = yield* scanUnder(tables, prefix, canRead, (record, key) => {
+    if (folder !== undefined && key.startsWith(folder)) return;
     const end = separator === '' ? -1 : key.indexOf(separatorBytes, prefixBytes.length);
-    const shown = end < 0 ? key : key.slice(0, end + separatorBytes.length);
-    if (shown === last) return;
-    last = shown;
-    value.push(end < 0 ? record.key : fromByteText(shown));
-    weightBytes += end < 0 ? 8 : 24 + shown.length;
+    folder = end < 0 ? undefined : key.slice(0, end + separatorBytes.length);
+    value.push(folder === undefined ? record.key : fromByteText(folder));
+    weightBytes += folder === undefined ? 8 : 24 + folder.length;
   });
-  return {
-    value,
-    ...(yield* changesUnder(tables, prefix, newest)),
-    weightBytes,
-  };
+  return { ...found, value, weightBytes };
+}
+
+/** Visits the readable entries. As in Consul, the index covers the others too. */
+function* scanUnder(
+  tables: Tables,
+  prefix: string,
+  canRead: KeyTest | undefined,
+  visit: (record: KvRecord, keyBytes: string) => unknown,
+): Steps<Omit<QueryResult<unknown>, 'value'>> {
+  let [newest, isFiltered] = [0, false];
+  yield* tables.kv.scanInSteps(keysFrom(byteText(prefix)), (record, key) => {
+    if (record.modifyIndex > newest) newest = record.modifyIndex;
+    if (canRead === undefined || canRead(record.key)) visit(record, key);
+    else isFiltered = true;
+  });
+  return { ...(yield* changesUnder(tables, prefix, newest)), isFiltered };
 }
 
 /** All keys that sessions hold, by session. */
@@ -125,15 +138,18 @@ function nearestFolder(tables: Tables, prefix: string): string {
 
 /** The wire form of a record; its value is re-encoded on every call. */
 export function entryOf(record: KvRecord): KvEntry {
-  return {
-    LockIndex: record.lockIndex,
-    Key: record.key,
-    Flags: record.flags,
-    Value: packedLength(record.value) === 0 ? null : packedToBase64(record.value),
-    ...(record.session === '' ? {} : { Session: record.session }),
-    CreateIndex: record.createIndex,
-    ModifyIndex: record.modifyIndex,
-  };
+  const {
+    createIndex: CreateIndex,
+    flags: Flags,
+    key: Key,
+    lockIndex: LockIndex,
+    modifyIndex: ModifyIndex,
+  } = record;
+  const Value = packedToBase64(record.value) || null;
+  // A spread in the middle of a literal is several times slower.
+  return record.session === ''
+    ? { LockIndex, Key, Flags, Value, CreateIndex, ModifyIndex }
+    : { LockIndex, Key, Flags, Value, Session: record.session, CreateIndex, ModifyIndex };
 }
 
 const ENTRY_WEIGHT_BYTES = 160;
