@@ -145,7 +145,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
             check ? 'Removed when you save' : kind === 'HTTP' ? 'http://host:port/path' : 'host:port',
           )}
           {field(`${name}.interval`, 'Interval', DEFAULT_INTERVAL)}
-          {kind === 'HTTP' && field(`${name}.status_codes`, 'Passing status codes', 'Any 2xx')}
+          {kind === 'HTTP' && field(`${name}.status_codes`, 'Status codes', 'Any 2xx')}
         </fieldset>
       ))}
       <Messages title="Warnings" status="warning" lines={warningsOf(edit, isNew)} />

@@ -96,7 +96,9 @@ function Health({ instance }: { instance: RegisteredInstance }) {
   const state = stateOf(instance);
   return (
     <p class="summary">
-      <StatusBadge status={state}>{stateName(state)}</StatusBadge>
+      <span>
+        Health: <StatusBadge status={state}>{stateName(state)}</StatusBadge>
+      </span>
       {instance.FailingOutput !== undefined && (
         <span class="mono">{failureReason(instance.FailingOutput)}</span>
       )}

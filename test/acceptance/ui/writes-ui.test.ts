@@ -114,6 +114,8 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     let round = 0;
     const folder = await eventually(async () => {
       const name = `tx${round++}/`;
+      // The history merges entries only after an overwrite.
+      await put(`${name}a`, 'first');
       for (const key of ['a', 'stale']) await put(name + key, 'old');
       await remove(name);
       for (const key of ['a', 'b']) await put(name + key, 'new');
