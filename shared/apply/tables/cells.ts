@@ -19,6 +19,8 @@ export interface TableRow {
   readonly number: number;
   /** Not trimmed. */
   readonly cells: readonly string[];
+  /** In a workbook, the cells in their number formats. Meta uses these. */
+  readonly displayed?: readonly string[];
   /** Starts with an unquoted `#`. */
   readonly isMarked: boolean;
   /** Hidden or filtered out in its workbook. */

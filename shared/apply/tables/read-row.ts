@@ -45,7 +45,8 @@ function rowOfCells(source: TableRow, columns: readonly ColumnLayout[], options:
     if (formula) return `, column ${field}: ${formula}`;
     if (column !== undefined && FORMULA_ERROR.test(value))
       return `, column ${column}: ${value} is a formula error; correct the formula`;
-    if (column === undefined) meta.push([field.slice(META.length), value]);
+    if (column === undefined)
+      meta.push([field.slice(META.length), cellText(source.displayed?.[at] ?? source.cells[at])]);
     else fields[column] = /^(address|port|check\.tcp)$/.test(column) ? halfWidth(value) : value;
   }
   // The HTTP API accepts any address, so an export may have one with a port or a scheme.

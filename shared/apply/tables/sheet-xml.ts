@@ -54,7 +54,7 @@ export function columnNumber(letters: string): number {
   return [...letters.slice(0, 4)].reduce((number, letter) => number * 26 + letter.charCodeAt(0) - 64, 0);
 }
 
-function columnLetters(number: number): string {
+export function columnLetters(number: number): string {
   return number === 0
     ? ''
     : columnLetters(Math.floor((number - 1) / 26)) + String.fromCharCode(65 + ((number - 1) % 26));

@@ -98,3 +98,23 @@ test('a workbook whose sheet is missing is not read as empty, and a hidden sheet
     warnings: ['t: no service or key was found in this file'],
   });
 });
+
+test('Meta has the displayed form of a number, and other fields have its value', async () => {
+  const rows = [
+    ['name', 'id', 'address', 'version', 'rack', 'window', 'load', 'plain'],
+    ['web', 7, '10.0.0.1', 1.1, 7, 2.5 / 24, 0.05, 1.5],
+  ];
+  const styleOf = { B: 2, D: 1, E: 2, F: 3, G: 4 };
+  const parts = unzipSync(
+    workbookOf(rows, (xml) =>
+      xml.replace(/r="([BD-G])2"/g, (all, column) => `${all} s="${styleOf[column]}"`),
+    ),
+  );
+  parts['xl/styles.xml'] = strToU8(`<styleSheet>
+    <numFmts><numFmt numFmtId="164" formatCode="000"/><numFmt formatCode="hh:mm" numFmtId="165"/></numFmts>
+    <cellStyleXfs><xf numFmtId="2"/></cellStyleXfs>
+    <cellXfs>${[0, 2, 164, 165, 9].map((id) => `<xf numFmtId="${id}"/>`).join('')}</cellXfs></styleSheet>`);
+  expect((await read(zipSync(parts))).rows).toMatchObject([
+    { id: '7', meta: { version: '1.10', rack: '007', window: '02:30', load: '5%', plain: '1.5' } },
+  ]);
+});

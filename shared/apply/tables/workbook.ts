@@ -8,7 +8,8 @@ import { readSheet } from 'read-excel-file/universal';
 import { quoted } from '../../instances/passwords.ts';
 import { LimitError } from '../input.ts';
 import { MAX_COLUMNS, requireFewRows, type Table, type TableRow } from './cells.ts';
-import { columnNumber, plainXml, withFormulaFailures, withReferences } from './sheet-xml.ts';
+import { displayedNumbers } from './number-formats.ts';
+import { columnLetters, columnNumber, plainXml, withFormulaFailures, withReferences } from './sheet-xml.ts';
 
 export const MAX_UNPACKED_BYTES = 32 * 1024 * 1024;
 /** The library fills the rectangle from A1 to the last cell. */
@@ -68,13 +69,26 @@ export async function parseWorkbook(bytes: Uint8Array, fileName: string, wanted:
     throw new Error(NOT_A_WORKBOOK, { cause });
   });
   const grid = values.map((row) => row.map(textOfValue));
-  fillMerged(grid, xml);
+  const numbers = displayedNumbers(xml, textOf('xl/styles.xml'));
+  const displayed =
+    numbers.size === 0
+      ? []
+      : grid.map((cells, y) => cells.map((cell, x) => numbers.get(columnLetters(x + 1) + (y + 1)) ?? cell));
+  for (const each of [grid, displayed]) fillMerged(each, xml);
   const hidden = new Set(xml.matchAll(HIDDEN_ROW).map(([, number]) => Number(number)));
   const rows = grid.flatMap((cells, at): TableRow[] => {
     const length = cells.findLastIndex((cell) => cell.trim() !== '') + 1;
     if (length === 0) return [];
     const isMarked = /^\s*#/.test(cells[0] ?? '');
-    return [{ number: at + 1, cells: cells.slice(0, length), isMarked, isHidden: hidden.has(at + 1) }];
+    return [
+      {
+        number: at + 1,
+        cells: cells.slice(0, length),
+        isMarked,
+        isHidden: hidden.has(at + 1),
+        ...(displayed[at] && { displayed: displayed[at] }),
+      },
+    ];
   });
   return { ...empty, rows, ...(sheets.length > 1 && { name: `${fileName}, sheet ${quoted(sheet.name)}` }) };
 }
