@@ -26,6 +26,7 @@ interface ImportDraft {
   readonly choices: ReadonlyMap<string, Choices>;
 }
 
+const DRAFT = 'import of instances';
 const EMPTY: ImportDraft = {
   source: { text: '', files: [], encoding: 'utf-8', sheet: '' },
   choices: new Map(),
@@ -35,7 +36,7 @@ export function ImportPage() {
   const { go, href } = useScope();
   const send = useSend();
   const writer = useWriter();
-  const [draft = EMPTY, setDraft] = useDraft<ImportDraft>('import of instances');
+  const [draft = EMPTY, setDraft] = useDraft<ImportDraft>(DRAFT);
   const { source, choices } = draft;
   const setSource = (next: Source): void => setDraft({ ...draft, source: next });
   // Without cells there is nothing to lose.
@@ -62,9 +63,7 @@ export function ImportPage() {
       : [];
   const apply = async (steps: readonly ServiceStep[]): Promise<void> => {
     setPreview(undefined);
-    if (!(await writer.run(steps))) return;
-    setDraft(undefined);
-    go(href('instances'));
+    if (await writer.run(steps, DRAFT)) go(href('instances'));
   };
   return (
     <>

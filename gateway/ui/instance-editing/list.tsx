@@ -136,6 +136,8 @@ const WEIGHT: Column<RegisteredInstance> = {
   cell: ({ Definition }) => weightOf(Definition),
 };
 
+const BULK_DRAFT = 'bulk edit';
+
 interface BulkDraft {
   readonly mode: BulkMode;
   readonly checked: ReadonlySet<string>;
@@ -144,7 +146,7 @@ interface BulkDraft {
 
 function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableProps) {
   const { href } = useScope();
-  const [draft, setDraft] = useDraft<BulkDraft>('bulk edit');
+  const [draft, setDraft] = useDraft<BulkDraft>(BULK_DRAFT);
   const [checked, setChecked] = useState(draft?.checked ?? new Set<string>());
   const [mode, setMode] = useState(draft?.mode);
   useEffect(() => setDraft((before) => before && mode && { ...before, checked, mode }), [checked, mode]);
@@ -289,7 +291,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
           </>
         )}
       </div>
-      {mode !== undefined && (editable.length > 0 || draft !== undefined) && (
+      {mode !== undefined && !writer.isRunning && (editable.length > 0 || draft !== undefined) && (
         <BulkForm
           mode={mode}
           edit={draft?.edit}
@@ -297,9 +299,9 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
           selected={editable}
           all={all}
           close={() => setMode(undefined)}
-          apply={(steps) => {
-            setMode(undefined);
-            void writer.run(steps).then(refresh);
+          apply={async (steps) => {
+            if (await writer.run(steps, BULK_DRAFT)) setMode(undefined);
+            refresh();
           }}
         />
       )}

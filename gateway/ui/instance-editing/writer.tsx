@@ -6,7 +6,7 @@ import { type BulkOptions, writeAll } from '../../../shared/apply/bulk.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { Messages } from '../components/messages.tsx';
 import { numbers, pluralize } from '../format.ts';
-import { useScope, useVisit } from '../scope.ts';
+import { draftId, useScope, useVisit } from '../scope.ts';
 import type { Job } from '../visit.ts';
 import { useSend } from './registry.ts';
 
@@ -20,14 +20,16 @@ export interface Writer {
   /**
    * Resolves to whether every write succeeded. Resolves to false if the user has left the page, so that the
    * caller does not navigate.
+   *
+   * @param draft the name of the draft that the steps come from, which ends once all are written
    */
-  run(steps: readonly Pick<ServiceStep, 'addsKey' | 'name' | 'write'>[]): Promise<boolean>;
+  run(steps: readonly Pick<ServiceStep, 'addsKey' | 'name' | 'write'>[], draft?: string): Promise<boolean>;
   /** Like `run`, with another executor. @param write resolves to one line per failed write */
   execute(total: number, write: (options: BulkOptions) => Promise<string[]>): Promise<boolean>;
 }
 
 export function useWriter(): Writer {
-  const { announce, clock, visit } = useScope();
+  const { announce, clock, dc, visit } = useScope();
   const send = useSend();
   const [shown, setShown] = useState<Job>();
   const onLeave = useRef<() => void>(undefined);
@@ -35,12 +37,14 @@ export function useWriter(): Writer {
   const writer: Writer = {
     isRunning: shown?.isRunning === true,
     status: shown && <RunStatus {...shown} />,
-    run: (steps) =>
+    run: (steps, draft) =>
       writer.execute(steps.length, async (options) => {
         const write = (due: typeof steps) => writeAll(due, (step) => step.write(send), options);
         const first = steps.find(({ addsKey }) => addsKey);
         const refused = await write(first ? [first] : []);
         const failures = refused.length > 0 ? refused : await write(steps.filter((step) => step !== first));
+        if (draft && failures.length === 0 && !options.signal.aborted)
+          visit.setDraft(draftId(dc, draft), undefined);
         return failures.map(({ item, reason }) => `${item.name}: ${reason}`);
       }),
     async execute(total, write) {

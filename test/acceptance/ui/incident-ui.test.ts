@@ -454,6 +454,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     const [most, all] = await page.evaluate<number[]>('[mostCalls, allCalls]');
     expect(all).toBeGreaterThanOrEqual(7000);
     expect(most).toBeLessThan(all / 10);
+    await page.press('Cancel');
   });
 
   test('maintenance names who started it for a node, an agent’s service and a service that moved', async () => {
@@ -557,8 +558,13 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
       '39 instances',
     );
     expect(await page.evaluate('location.pathname')).toBe('/ui/dc1/nodes');
-    expect(await asksBeforeClosing()).toBe(false);
     await page.press('Dismiss');
     await page.until('the report to close', `!document.body.innerText.includes('refused')`);
+    // The cells stay, because one row is left.
+    await page.evaluate('history.back()');
+    await page.press('Preview');
+    await shows('1 to add');
+    await page.press('Cancel');
+    expect(await asksBeforeClosing()).toBe(false);
   });
 });

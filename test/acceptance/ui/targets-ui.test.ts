@@ -256,6 +256,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await choose('encoding', 'gbk');
     await press('Preview');
     await shows('site=北京');
+    await press('Cancel');
   });
 
   test('imports a workbook with a title row and its own headers', async () => {
