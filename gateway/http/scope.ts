@@ -70,6 +70,11 @@ export function scopeOf(query: string, headers: HeaderList = []): Scope {
   };
 }
 
+/** True only if `scopeOf` has found no query and no header that may select a scope. */
+export function isUnscoped(scope: Scope): boolean {
+  return scope === UNSCOPED;
+}
+
 export function partOf(part: ScopePart, query: string, headers: HeaderList = []): string {
   const { parameters, header } = SELECTORS[part];
   for (const name of parameters) {

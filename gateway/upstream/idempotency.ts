@@ -154,8 +154,8 @@ export function idempotencyKeys(
 }
 
 /**
- * Keys for registrations at the virtual agent. Below protocol level 4 their results are large, so a burst can evict
- * keys that are still in use. They therefore have a session of their own, and are sent again if that happens.
+ * Keys for registrations at the virtual agent, where one key covers the attempts at several agents. Repeating a
+ * registration is better than failing it, so it is sent again if a burst has evicted its key.
  */
 export function registrationKeys(dispatch: Dispatch, upstream: Upstream): Layer {
   const keys = idempotencyKeys(dispatch, {

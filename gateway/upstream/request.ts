@@ -60,9 +60,9 @@ export function internalRead(target: string, headers: HeaderList, cancel = new C
 }
 
 /** Fills in the optional fields. Layers read and copy requests several times faster if all have the same shape. */
-export function poolRequest(given: PoolRequest): Required<Omit<PoolRequest, 'effects'>> {
+export function poolRequest(given: PoolRequest): Required<PoolRequest> {
   const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs } = given;
-  const { isUrgent, mayWait } = given;
+  const { effects, isUrgent, mayWait } = given;
   return {
     method,
     target,
@@ -72,6 +72,7 @@ export function poolRequest(given: PoolRequest): Required<Omit<PoolRequest, 'eff
     cancel,
     requestId,
     digest,
+    effects,
     retryForMs,
     limitMs,
     isUrgent,

@@ -34,16 +34,17 @@ const KINDS = {
 
 export type CheckKind = keyof typeof KINDS;
 
-const KIND_NAMES = Object.keys(KINDS) as CheckKind[];
+const KIND_ENTRIES = Object.entries(KINDS) as [CheckKind, Kind][];
 
 /** Returns undefined if the definition selects no kind. */
 export function checkKind(definition: CheckDefinition): CheckKind | undefined {
-  return KIND_NAMES.find((name) => KINDS[name].matches(definition));
+  for (const [name, { matches }] of KIND_ENTRIES) if (matches(definition)) return name;
+  return undefined;
 }
 
 /** Every kind whose fields the definition sets. */
 export function matchingKinds(definition: CheckDefinition): CheckKind[] {
-  return KIND_NAMES.filter((name) => KINDS[name].matches(definition));
+  return KIND_ENTRIES.filter(([, { matches }]) => matches(definition)).map(([name]) => name);
 }
 
 export function reachOf(definition: CheckDefinition): CheckReach {

@@ -53,7 +53,15 @@ export function dnsNameWarning(name: string): string | undefined {
 
 /** The ways in which a floating service would describe the machine of its agent, which the caller has not chosen. */
 export function floatingMistakes(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
-  if (isOneMachine(machines)) return [];
+  return isOneMachine(machines) ? [] : mistakesAmong(definition, machines);
+}
+
+/** False if the service has no such mistake in any cluster. */
+export function mayReferToMachine(definition: ServiceDefinition): boolean {
+  return mistakesAmong(definition, []).length > 0;
+}
+
+function mistakesAmong(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
   const sidecar = definition.Connect?.SidecarService;
   // A sidecar always gets a port, and by default its service's address.
   const parts = sidecar
@@ -73,8 +81,10 @@ export function floatingMistakes(definition: ServiceDefinition, machines: readon
 
 function ownMistakes(definition: ServiceDefinition, machines: readonly Machine[]): Mistake[] {
   const { Address = '' } = definition;
-  const homes = machines.filter(({ address }) => address === machineAt(Address));
   const bound = checksOf(definition).filter((check) => examinesOwnMachine(check, Address));
+  if (Address !== '' && bound.length === 0) return [];
+  const machine = machineAt(Address);
+  const homes = machines.filter(({ address }) => address === machine);
   const homeless = homes.length === 0 ? bound : [];
   const noAgent = Address === '' ? 'it has no address' : `no agent has the address ${quoted(Address)}`;
   const atAgent =

@@ -10,7 +10,7 @@ import {
   type UpstreamResponse,
   withoutHeaders,
 } from '../../http/message.ts';
-import { kindOf } from '../../http/request-kind.ts';
+import { kindOf, type RequestKind } from '../../http/request-kind.ts';
 import { AGENT_PARTS, type Scope, scopePairs } from '../../http/scope.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../../upstream/request.ts';
@@ -40,11 +40,17 @@ export function isFiltered({ headers }: UpstreamResponse): boolean {
 }
 
 export function sendingTo(dispatch: Dispatch): SendToAgent {
-  return ({ url }, request, limitMs) => {
-    const { kind } = request;
-    const prefer = { kind: 'only', url } as const;
-    const own = { ...kind, prefer, isShareable: false, maxStaleMs: undefined };
-    return dispatch({ ...request, kind: own, retryForMs: 0, limitMs });
+  // Most requests of one operation share their kind.
+  const latest = new WeakMap<PoolNode, { readonly given: RequestKind; readonly own: RequestKind }>();
+  return (node, request, limitMs) => {
+    const { kind: given } = request;
+    let kinds = latest.get(node);
+    if (kinds?.given !== given) {
+      const prefer = { kind: 'only', url: node.url } as const;
+      kinds = { given, own: { ...given, prefer, isShareable: false, maxStaleMs: undefined } };
+      latest.set(node, kinds);
+    }
+    return dispatch({ ...request, kind: kinds.own, retryForMs: 0, limitMs });
   };
 }
 

@@ -71,9 +71,11 @@ export function joinMembers({ shape, members, isPretty }: Members): string {
 /** Looks up a field as Go's decoder does: case-insensitively, and the last match wins. */
 export function goField(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
-  const lower = name.toLowerCase();
-  const found = Object.keys(value).findLast((key) => key.toLowerCase() === lower);
-  return found === undefined ? undefined : Reflect.get(value, found);
+  let found: unknown;
+  for (const key in value)
+    if (key.length === name.length && (key === name || key.toLowerCase() === name.toLowerCase()))
+      found = Reflect.get(value, key);
+  return found;
 }
 
 /** JSON text with the escapes that Go adds. */

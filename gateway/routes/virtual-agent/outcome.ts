@@ -52,11 +52,14 @@ export function recorded(
   if (effects === undefined) return pending;
   effects.inDoubt++;
   return pending.then(
-    async (response) => {
-      const applied = response.status < 400 ? 'yes' : (await outcomeOf(request, response)).applied;
-      if (applied !== 'unknown') effects.inDoubt--;
-      effects.isPartial ||= applied === 'yes';
-      return response;
+    (response) => {
+      const settled = ({ applied }: Outcome) => {
+        if (applied !== 'unknown') effects.inDoubt--;
+        effects.isPartial ||= applied === 'yes';
+        return response;
+      };
+      const outcome = outcomeOf(request, response);
+      return outcome instanceof Promise ? outcome.then(settled) : settled(outcome);
     },
     (error: unknown) => {
       if (error instanceof ConsulError && error.applied === 'no') effects.inDoubt--;

@@ -6,6 +6,7 @@ import type { HeaderList } from '../../http/message.ts';
 import {
   AGENT_PARTS,
   isUnknownConsulHeader,
+  isUnscoped,
   type Scope,
   scopeHeadersKey,
   scopePairs,
@@ -52,7 +53,7 @@ export class OwnerCache {
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
   get(key: Key): CachedOwner | undefined {
-    const owner = this.#owners[key.kind].get(textOf(key));
+    const owner = this.#owners[key.kind].peek(textOf(key));
     return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
@@ -75,6 +76,7 @@ export class OwnerCache {
 
 /** An ID that imitates a prefix only gets a wrong guess, which the agent's 404 corrects. */
 function textOf({ id, request, scope }: Key): string {
+  if (isUnscoped(scope)) return id;
   const prefix =
     scopePairs(scope, AGENT_PARTS).join('&') + scopeHeadersKey(request.headers, isUnknownConsulHeader);
   return prefix === '' ? id : `${prefix} ${id}`;

@@ -51,7 +51,8 @@ function ownOutline(body: unknown): Omit<ServiceDefinition, 'Connect'> & { reado
 }
 
 function ownChecks(definition: unknown): unknown[] {
-  return [goField(definition, 'Check'), goField(definition, 'Checks')].flat().filter(Boolean);
+  const none: unknown[] = [];
+  return none.concat(goField(definition, 'Check'), goField(definition, 'Checks')).filter(Boolean);
 }
 
 /** By each spelling, in lower case. */
@@ -63,9 +64,10 @@ const CHECK_FIELDS = new Map(
 
 /** Omits the fields that are invalid or need conversion, such as durations. */
 export function checkOutline(check: unknown): CheckDefinition {
-  const fields = Object.entries(isRecord(check) ? check : {}).flatMap(([key, value]) => {
+  const outline: Record<string, unknown> = {};
+  for (const [key, value] of Object.entries(isRecord(check) ? check : {})) {
     const field = CHECK_FIELDS.get(key.toLowerCase());
-    return field && value && validationError(field.schema, value) === undefined ? [[field.name, value]] : [];
-  });
-  return Object.fromEntries(fields);
+    if (field && value && validationError(field.schema, value) === undefined) outline[field.name] = value;
+  }
+  return outline;
 }

@@ -111,7 +111,7 @@ export function routingOf(method: string, path: string): readonly [routing: Rout
   for (const entry of ROUTES) {
     const { length } = entry.start;
     const fits = entry.hasId ? path.length > length && path[length - 1] === '/' : path.length === length;
-    if (fits && entry.method === method && path.slice(0, length) === entry.start)
+    if (fits && entry.method === method && path.startsWith(entry.start))
       return [entry.routing, path.slice(length)];
   }
   return ['any-agent', ''];

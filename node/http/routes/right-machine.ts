@@ -12,7 +12,7 @@ import {
   machineAt,
   staysBehind,
 } from '../../../shared/instances/machine-checks.ts';
-import { floatingMistakes, floatingRefusal } from '../../../shared/instances/mistakes.ts';
+import { floatingMistakes, floatingRefusal, mayReferToMachine } from '../../../shared/instances/mistakes.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import type { Mistake } from '../../../shared/model/instance-definition.ts';
@@ -28,6 +28,8 @@ const HOME_BOUND_LEVEL = 10;
 
 /** The mistakes of a floating service that its stored definition does not have. */
 export async function newMistakes(request: HttpRequest, definition: ServiceDefinition): Promise<Mistake[]> {
+  // Listing a large cluster's members would cost more than the registration.
+  if (!mayReferToMachine(definition)) return [];
   const machines = machinesOf(request);
   const mistakes = floatingMistakes(definition, machines);
   if (mistakes.length === 0) return [];
