@@ -2,12 +2,12 @@
 
 import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import { LruCache } from '../../shared/collections/lru-cache.ts';
+import { valueSize } from '../../shared/collections/value-size.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { boundedWaitMs } from '../../shared/http/foreign-index.ts';
 import { type Blocking, follow } from '../lib/follow.ts';
 import type { Metrics } from '../lib/metrics.ts';
-import { valueSize } from '../lib/value-size.ts';
 import { type CacheCounters, type CacheType, cacheCounters } from './cache-metrics.ts';
 
 /** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */

@@ -1,8 +1,8 @@
 /** Renders large JSON values in chunks. */
 
+import { encodedSize } from '../../shared/collections/value-size.ts';
 import { renderJson } from '../../shared/formats/json.ts';
 import { LazyList, materialize } from './lazy-list.ts';
-import { encodedSize } from './value-size.ts';
 
 /** The size of a chunk's items, by `encodedSize`. Only a single text makes a chunk much larger. */
 const CHUNK_SIZE = 24 << 10;

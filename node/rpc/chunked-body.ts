@@ -1,9 +1,9 @@
 /** JSON response bodies: a buffer if short, and otherwise chunks rendered on demand. */
 
 import { setImmediate } from 'node:timers/promises';
+import { encodedSize } from '../../shared/collections/value-size.ts';
 import { renderJson } from '../../shared/formats/json.ts';
 import { renderInParts } from '../lib/json-parts.ts';
-import { encodedSize } from '../lib/value-size.ts';
 
 export type JsonBody = Uint8Array | ChunkedBody;
 

@@ -1,7 +1,7 @@
 /** Limits the results that are held in one piece. Every instance repeats its node, so a small state can give a huge result. */
 
+import { encodedSize } from '../../shared/collections/value-size.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { encodedSize } from '../lib/value-size.ts';
 
 export const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 

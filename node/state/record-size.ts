@@ -1,6 +1,6 @@
 /** Estimates the memory that a record takes, for the storage quota. Equal records give equal estimates. */
 
-import { HEADER_BYTES, SLOT_BYTES, valueSize } from '../lib/value-size.ts';
+import { HEADER_BYTES, SLOT_BYTES, valueSize } from '../../shared/collections/value-size.ts';
 import type { InstanceRecord, KvRecord, KvVersionRecord } from './records.ts';
 
 /** A record's key header and its slots in the table and in secondary indexes. */

@@ -3,10 +3,10 @@
  * value, so the policy is not part of the protocol.
  */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { logRetried } from '../../../shared/failure-log.ts';
 import { type Steps, sorted } from '../../lib/steps.ts';
-import { isSameData } from '../../state/collections/interning.ts';
 import { ALL, type MapSnapshot } from '../../state/collections/ordered-map.ts';
 import { type Revision, writtenIndex } from '../../state/undo/records.ts';
 import { type RevisionId, undoState } from '../../state/undo/revisions.ts';

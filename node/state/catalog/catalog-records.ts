@@ -1,6 +1,7 @@
 /** Converts registrations to stored records: deep copies with all fields present, in wire order. */
 
 import { defaultPort } from '../../../shared/catalog/service-ports.ts';
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import type {
   HealthCheck,
@@ -13,14 +14,7 @@ import type {
 import { EMPTY_PROXY, Locality, ServicePort, ServiceProxy } from '../../../shared/model/catalog.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 import { listOf } from '../../../shared/model/schema.ts';
-import {
-  intern,
-  internBySchema,
-  internDeep,
-  internMap,
-  internStrings,
-  isSameData,
-} from '../collections/interning.ts';
+import { intern, internBySchema, internDeep, internMap, internStrings } from '../collections/interning.ts';
 
 export type ServiceRegistration = NonNullable<RegisterRequest['Service']>;
 export type CheckRegistration = NonNullable<RegisterRequest['Check']>;

@@ -2,6 +2,7 @@
 
 import { ANY_KEY, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
 import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import { isOrchestrated } from '../../../shared/instances/unmanaged.ts';
 import type { DeregisterRequest, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
 import { FINAL_REMOVAL_LEVEL, itemKey } from '../../../shared/model/final-removals.ts';
@@ -18,7 +19,6 @@ import {
 } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
-import { isSameData } from '../collections/interning.ts';
 import { changedFields, record } from '../history/history.ts';
 import { replacementFields } from '../history/replacements.ts';
 import type { NodeRecord } from '../records.ts';

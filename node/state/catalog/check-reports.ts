@@ -1,5 +1,6 @@
 /** Applies an agent's report of check results, which changes no definition. */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
@@ -8,7 +9,6 @@ import type { Steps } from '../../lib/steps.ts';
 import { BULK_THRESHOLD, type Change } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, nameKey } from '../collections/byte-text.ts';
-import { isSameData } from '../collections/interning.ts';
 import type { InstanceRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';
 import {

@@ -3,6 +3,7 @@
  * sessions.
  */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import { withLeadingReason } from '../../../shared/health/output-summary.ts';
 import { isNewReason } from '../../../shared/health/reason-key.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
@@ -14,7 +15,6 @@ import type { Change } from '../change.ts';
 import { MISSING_NODE, MISSING_SERVICE, Refusal } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
-import { isSameData } from '../collections/interning.ts';
 import { firstLineOf, record } from '../history/history.ts';
 import type { InstanceRecord } from '../records.ts';
 import {

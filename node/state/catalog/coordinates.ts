@@ -1,11 +1,11 @@
 /** Stores the network coordinates of nodes and sorts results by distance. */
 
 import { distanceSeconds } from '../../../shared/catalog/distance.ts';
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import { mapInChunks, type Steps, sorted } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { nameKey } from '../collections/byte-text.ts';
-import { isSameData } from '../collections/interning.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { CoordinateRecord } from '../records.ts';
 import { raiseTable } from '../table-indexes.ts';

@@ -1,5 +1,6 @@
 /** Stores and indexes the placements of floating services on nodes. */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import {
   type FloatingFence,
   type HealthCheck,
@@ -27,7 +28,7 @@ import type { Change } from '../change.ts';
 import { Refusal } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { byteText, compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
-import { internDeep, isSameData } from '../collections/interning.ts';
+import { internDeep } from '../collections/interning.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { FloatingRecord } from '../records.ts';
 import { CLUSTER, invalidateSessionsOfCheck } from '../sessions/sessions.ts';

@@ -1,10 +1,10 @@
 /** The catalog entries that an agent's full sync has to compare. The servers verify healthy floating services themselves. */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import type { FloatingPart, NodeInventory } from '../../../shared/model/floating.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { keysUnder, nameKey } from '../collections/byte-text.ts';
-import { isSameData } from '../collections/interning.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { InstanceRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';

@@ -1,5 +1,6 @@
 /** Interns repeated strings, and copies others so that they do not retain a decoded command. */
 
+import { isSameData, isSameList } from '../../../shared/collections/same-data.ts';
 import { textHash } from '../../../shared/collections/text-hash.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import {
@@ -107,20 +108,4 @@ export function internMap<V>(map: Readonly<Record<string, V>> | null | undefined
   const keys = Object.keys(map);
   if (keys.every((key, at) => at === 0 || (keys[at - 1] as string) < key)) return internDeep(map);
   return internDeep(Object.fromEntries(Object.entries(map).sort(([a], [b]) => (a < b ? -1 : 1))));
-}
-
-/** Whether two pieces of JSON-like data are equal; the order of object keys doesn't count. */
-export function isSameData(a: unknown, b: unknown): boolean {
-  if (a === b) return true;
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  if (Array.isArray(a) || Array.isArray(b)) return Array.isArray(a) && Array.isArray(b) && isSameList(a, b);
-  const keys = Object.keys(a);
-  if (keys.length !== Object.keys(b).length) return false;
-  for (const key of keys)
-    if (!Object.hasOwn(b, key) || !isSameData(a[key as keyof object], b[key as keyof object])) return false;
-  return true;
-}
-
-function isSameList(a: readonly unknown[], b: readonly unknown[]): boolean {
-  return a.length === b.length && a.every((item, at) => isSameData(item, b[at]));
 }

@@ -3,12 +3,13 @@
  * identical on all servers.
  */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import type { AclToken } from '../../../shared/model/acl.ts';
 import { HISTORY_KINDS, type HistoryEntry, type HistoryKind } from '../../../shared/model/history.ts';
 import type { Change } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { nameKey } from '../collections/byte-text.ts';
-import { intern, internDeep, isSameData } from '../collections/interning.ts';
+import { intern, internDeep } from '../collections/interning.ts';
 import type { MapSnapshot } from '../collections/ordered-map.ts';
 import type { HistoryChunk, HistoryRecord, StoredHistoryEntry } from '../records.ts';
 import type { Tables } from '../tables.ts';

@@ -1,6 +1,7 @@
 /** Decides which writes keep a previous value. Each function runs before the write changes the state. */
 
 import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../shared/catalog/lock-flags.ts';
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import type { StoredService } from '../../../shared/instances/stored-definition.ts';
 import type { AclPolicy, AclRole } from '../../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
@@ -12,7 +13,6 @@ import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysFrom, keysUnder, nameKey } from '../collections/byte-text.ts';
-import { isSameData } from '../collections/interning.ts';
 import type { FloatingRecord, InstanceRecord, KvRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';
 import type { FloatingValue } from './records.ts';

@@ -1,9 +1,9 @@
 /** Finds what the selected writes deleted or overwrote, and whether it can return. */
 
+import { valueSize } from '../../../shared/collections/value-size.ts';
 import type { UndoItem, UndoQuery, UndoStatus } from '../../../shared/model/undo.ts';
 import { hasOtherHost, isRestored } from '../../../shared/undo/values.ts';
 import type { Steps } from '../../lib/steps.ts';
-import { valueSize } from '../../lib/value-size.ts';
 import { nameKey } from '../collections/byte-text.ts';
 import { ALL } from '../collections/ordered-map.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';

@@ -5,8 +5,8 @@
  * every deletion and overwrite since the first of them.
  */
 
+import { valueSize } from '../../../shared/collections/value-size.ts';
 import type { Steps } from '../../lib/steps.ts';
-import { valueSize } from '../../lib/value-size.ts';
 import type { Change } from '../change.ts';
 import { byteText, keysFrom } from '../collections/byte-text.ts';
 import { intern, internDeep } from '../collections/interning.ts';

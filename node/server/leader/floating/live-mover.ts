@@ -1,5 +1,6 @@
 /** Moves a service between two live agents without changing its health or losing a heartbeat. */
 
+import { isSameData } from '../../../../shared/collections/same-data.ts';
 import { toConsulError } from '../../../../shared/errors.ts';
 import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
@@ -8,7 +9,6 @@ import { floatingAssign } from '../../../rpc/endpoints.ts';
 import { isWorse, type Observation } from '../../../rpc/floating-messages.ts';
 import { currentParts } from '../../../state/catalog/floating-records.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
-import { isSameData } from '../../../state/collections/interning.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
 import { hasTtl, isProbed, probeLimitMs, probeTask } from './check-tasks.ts';
