@@ -2,6 +2,7 @@
 
 import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
 import { conditionalReads } from './cache/conditional-reads.ts';
+import { createLargeLists, type LargeLists } from './cache/large-lists.ts';
 import { enforceMinIndex } from './cache/min-index.ts';
 import {
   blockingCapacity,
@@ -12,6 +13,7 @@ import {
   type Stores,
   serveFromViews,
 } from './cache/read-caches.ts';
+import { ASSUMED_LIMIT_BYTES, ListMemory } from './http/list-memory.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
 import { type Attempt, overTransport, type Upstream } from './upstream/attempt.ts';
 import { explicitAnonymous } from './upstream/caller-tokens.ts';
@@ -26,6 +28,8 @@ import { retrying } from './upstream/retry.ts';
 /** The entry points into the stack, and the state of its layers. */
 export interface Layers extends ReadCaches {
   readonly coalescer: Coalescer;
+  readonly listMemory: ListMemory;
+  readonly lists: LargeLists;
   /** Never responds from memory. */
   readonly live: Dispatch;
   /** Always tries the pool; falls back to a stored response where the caller accepts a stale one. */
@@ -42,6 +46,9 @@ export interface Layers extends ReadCaches {
 export function createLayers(upstream: Upstream, stores: Stores): Layers {
   const { settings } = upstream;
   const { coalescer, hedge, limit } = runtimeLayers(upstream);
+  const listMemory = new ListMemory(ASSUMED_LIMIT_BYTES[upstream.isLongRunning ? 'embedded' : 'worker']);
+  const isConsul = () => upstream.poller.backend().product === 'consul';
+  const lists = createLargeLists({ ...upstream, memory: listMemory, isConsul });
 
   // One attempt on one agent.
   const attempt = overTransport(upstream);
@@ -58,12 +65,13 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
     takingTurns(settings, upstream.clock),
     // Views refresh through this stack, so the caches are created after it.
     conditionalReads(() => caches.retained),
+    lists.layer,
     coalescer.layer,
     upstream.awaited.layer,
   );
 
   // Responses from memory.
-  const caches: ReadCaches = createReadCaches(live, upstream, stores);
+  const caches: ReadCaches = createReadCaches(live, upstream, stores, lists);
   const withFallback = compose(live, caches.fallback.layer);
   const cached = compose(withFallback, serveFromViews(caches, caches.fallback), enforceMinIndex);
 
@@ -72,7 +80,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   const discovery = compose(discover, serveFromViews(caches, caches.discoveryFallback));
   const readHeld = heldReads(discover, caches, upstream.poller);
 
-  return { ...caches, coalescer, live, withFallback, cached, discovery, readHeld };
+  return { ...caches, coalescer, listMemory, lists, live, withFallback, cached, discovery, readHeld };
 }
 
 /** The layers that depend on the runtime. A Worker has few subrequests, and its requests cannot wait for each other. */

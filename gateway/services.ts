@@ -8,10 +8,13 @@ import { OPERATIONS } from '../shared/model/api/operations.ts';
 import { lacks } from '../shared/model/api/support.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry/telemetry-export.ts';
+import { withOwnMark } from './cache/cache-key.ts';
 import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts';
+import type { ReadHeld } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
 import type { Caller } from './cache/token-validator.ts';
 import { createGauge, type Gauge } from './gauge.ts';
+import { buffered } from './http/buffering.ts';
 import type { HeaderList } from './http/message.ts';
 import { createLayers, type Layers } from './layers.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
@@ -145,12 +148,16 @@ export function createServices(runtime: Runtime): Services {
     holds,
     watch: changes.open,
     prometheusTargets: prometheusRoute((read, concurrency) =>
-      createServiceDiscovery(read, prometheusLog, concurrency, checkAnonymous),
+      createServiceDiscovery(read, prometheusLog, concurrency, checkAnonymous, clock),
     ),
     prometheusHealth: prometheusRoute((read, concurrency) =>
       createHealthMetrics({ read, concurrency, live, poller: upstream.poller, clock }),
     ),
-    resolvers: createDnsResolvers(layers.discovery, upstream, runtime.logger.named('dns')),
+    resolvers: createDnsResolvers(
+      async (request) => buffered(await layers.discovery(request), request.target, layers.listMemory),
+      upstream,
+      runtime.logger.named('dns'),
+    ),
     metrics: () =>
       metricFamilies(
         { ...upstream, ...layers, changes, holds, inFlight, busy, certificateLeftMs, descriptors },
@@ -167,6 +174,7 @@ export function createServices(runtime: Runtime): Services {
     isDraining: () => isDraining,
     stop: async () => {
       drain();
+      layers.lists.stop();
       await reporter.stop();
       upstream.poller.stop();
       reports?.cancel();
@@ -187,7 +195,11 @@ function processParts(upstream: Upstream, layers: Layers, { ownsEventLoop }: Run
   callers.scheduler.isSlicing = ownsEventLoop === true;
   callers.scheduler.isSharing = ownsEventLoop === true;
   const changes = changesOf(layers.live, upstream, layers, WATCH_LINGER_MS);
-  return { callers, changes, prometheusRoute: (create) => create(layers.readHeld, CONCURRENCY) };
+  return {
+    callers,
+    changes,
+    prometheusRoute: (create) => create(ownReads(layers.readHeld, layers), CONCURRENCY),
+  };
 }
 
 /** Each invocation makes its own reads, in batches and within its limit on connections. */
@@ -210,16 +222,32 @@ function workerParts(upstream: Upstream, layers: Layers): RuntimeParts {
         const validated: PoolRequest & Caller = { ...internalRead(target, headers), validatedMs };
         return discover(validated);
       };
-      return create(read, MAX_BATCH_READS)(request);
+      return create(ownReads(read, layers), MAX_BATCH_READS)(request);
     },
   };
 }
 
-function changesOf(live: Dispatch, upstream: Upstream, { tokens }: Layers, lingerMs: number): Changes {
+function ownReads(read: ReadHeld, { listMemory }: Layers): ReadFromView {
+  // The reads of a scrape share their headers, by whose identity the caches remember their keys.
+  const marked = new WeakMap<HeaderList, HeaderList>();
+  return async (target, headers, idleMs) => {
+    const own = marked.get(headers) ?? withOwnMark(headers);
+    marked.set(headers, own);
+    return buffered(await read(target, own, idleMs), target, listMemory);
+  };
+}
+
+function changesOf(
+  live: Dispatch,
+  upstream: Upstream,
+  { tokens, listMemory }: Layers,
+  lingerMs: number,
+): Changes {
   return createChanges({
     ...upstream,
     dispatch: live,
     tokens,
+    memory: upstream.isLongRunning ? listMemory : listMemory.remainder(),
     maxFeeds: MAX_WATCHED_TOPICS,
     maxBytes: upstream.settings.viewBytes,
     lingerMs,

@@ -327,8 +327,12 @@ export class LocalCluster implements AsyncDisposable {
     const env = { ...process.env, CONSUL_HTTP_ADDR: url, CONSUL_HTTP_TOKEN: this.token };
     const command = commandOf(build, 'agent', args);
     return new Promise((done) => {
-      execFile(command.program, command.args, { env }, (error, stdout, stderr) =>
-        done({ code: error === null ? 0 : Number(error.code), output: stdout + stderr }),
+      execFile(
+        command.program,
+        command.args,
+        { env, maxBuffer: Number.POSITIVE_INFINITY },
+        (error, stdout, stderr) =>
+          done({ code: error === null ? 0 : Number(error.code), output: stdout + stderr }),
       );
     });
   }

@@ -9,9 +9,16 @@ import { queryValue, splitTarget, withoutQuery } from '../http/target.ts';
 import type { PoolRequest } from '../upstream/request.ts';
 
 /**
+ * The first header of a read whose response the gateway parses itself, and which may therefore get a `ParsedList`. No client
+ * can send this name, and no agent receives it.
+ */
+const OWN_MARK = ':own';
+
+/**
  * Besides those of the scope, the headers that affect an agent's response. The client address affects only responses that are never shared.
  */
 const VARY_HEADERS: ReadonlySet<string> = new Set([
+  OWN_MARK,
   'accept',
   'accept-encoding',
   'authorization',
@@ -23,6 +30,18 @@ const VARY_HEADERS: ReadonlySet<string> = new Set([
 
 /** Memoized by list identity, because the parser reuses the list for identical header blocks. */
 const varyingParts = new WeakMap<HeaderList, string>();
+
+export function withOwnMark(headers: HeaderList): HeaderList {
+  return [OWN_MARK, '', ...headers];
+}
+
+export function isOwnRead(headers: HeaderList): boolean {
+  return headers[0] === OWN_MARK;
+}
+
+export function withoutOwnMark(headers: HeaderList): HeaderList {
+  return isOwnRead(headers) ? headers.slice(2) : headers;
+}
 
 /** Equal for requests that get the same response. Contains tokens, so it must not leave the process. */
 export function coalescingKey(target: string, headers: HeaderList): string {
@@ -114,7 +133,7 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
   const formats = ['accept', 'accept-encoding'].map((name) => headerOf(sent, name));
   const rawPath = target.split('?', 1)[0] ?? '';
   const key = [
-    rawPath,
+    (isOwnRead(sent) ? OWN_MARK : '') + rawPath,
     ...pairs.filter((pair) => !isNamed(pair, 'token')),
     ...formats,
     scopeHeadersKey(sent),

@@ -19,6 +19,8 @@ function setUp(responses: Record<string, unknown>, token = '') {
   return { asked: requested, lookups };
 }
 
+const SELECTION = { type: 1, count: 3, region: '', zone: '', wanFrom: '' };
+const EXECUTE = `/v1/query/q/execute?stale&dc=dc1&dns-records=${JSON.stringify(SELECTION)}`;
 const NODE = { Node: 'n1', Address: '10.0.0.1' };
 
 test('returns the same object while the response is unchanged', async () => {
@@ -40,7 +42,7 @@ test('nodes, connect instances and queries', async () => {
       '/v1/catalog/node/n1?stale&dc=dc1': { Node: NODE, Services: {} },
       '/v1/catalog/node/none?stale&dc=dc1': null as unknown,
       '/v1/health/connect/web?stale&dc=dc1': [],
-      '/v1/query/q/execute?stale&dc=dc1': {
+      [`${EXECUTE}&limit=8`]: {
         Service: 'web',
         Datacenter: 'dc2',
         Nodes: [],
@@ -54,20 +56,20 @@ test('nodes, connect instances and queries', async () => {
   expect(
     await lookups.service({ service: 'web', tag: undefined, kind: 'connect', datacenter: 'dc1' }),
   ).toEqual([]);
-  expect(await lookups.preparedQuery('q', 'dc1', '192.0.2.1')).toEqual({
+  expect(await lookups.preparedQuery('q', 'dc1', '192.0.2.1', SELECTION)).toEqual({
     service: 'web',
     datacenter: 'dc2',
     nodes: [],
     ttl: '5s',
   });
-  expect(await lookups.preparedQuery('other', 'dc1', '')).toBeUndefined();
-  expect(asked[3]?.[1]).toEqual(['X-Consul-Token', 'secret', 'X-Forwarded-For', '192.0.2.1']);
+  expect(await lookups.preparedQuery('other', 'dc1', '', SELECTION)).toBeUndefined();
+  expect(asked[3]?.[1]).toEqual([':own', '', 'X-Consul-Token', 'secret', 'X-Forwarded-For', '192.0.2.1']);
 });
 
 test("Consul's null for the checks of a query's instance is an empty list", async () => {
   const Nodes = [{ Node: NODE, Service: { Service: 'db', Weights: { Passing: 3 } }, Checks: null }];
-  const { lookups } = setUp({ '/v1/query/q/execute?stale&dc=dc1': { Service: 'db', Nodes } });
-  expect((await lookups.preparedQuery('q', 'dc1', '')).nodes.map(srvWeight)).toEqual([3]);
+  const { lookups } = setUp({ [`${EXECUTE}&limit=8`]: { Service: 'db', Nodes } });
+  expect((await lookups.preparedQuery('q', 'dc1', '', SELECTION)).nodes.map(srvWeight)).toEqual([3]);
 });
 
 test('reverse lookups work with and without the internal node dump', async () => {
@@ -109,4 +111,26 @@ test('a reverse lookup skips service names that no URL can address', async () =>
     [`/v1/catalog/service/web?${query}`]: [{ ServiceName: 'web' }],
   });
   expect(await lookups.serviceByAddress('10.0.0.9')).toBe('web');
+});
+
+test('asks for more instances of a prepared query only if the first ones do not fill the answer', async () => {
+  const instance = (Address: string) => ({
+    Node: { ...NODE, Address },
+    Service: { Address: '' },
+    Checks: [],
+  });
+  const v4 = Array.from({ length: 8 }, (_, n) => instance(`10.0.0.${n}`));
+  const v6 = Array.from({ length: 8 }, (_, n) => instance(`2001:db8::${n}`));
+  for (const [first, reads] of [
+    [v4, 1],
+    [v6, 2],
+    [v4.map(() => v4[0]), 2],
+  ] as const) {
+    const { asked, lookups } = setUp({
+      [`${EXECUTE}&limit=8`]: { Nodes: first },
+      [`${EXECUTE}&limit=256`]: { Nodes: [...v6, ...v4] },
+    });
+    expect((await lookups.preparedQuery('q', 'dc1', '', SELECTION)).nodes).toHaveLength(8 * reads);
+    expect(asked).toHaveLength(reads);
+  }
 });

@@ -2,6 +2,7 @@
  * Implements DNS lookups with HTTP reads. A result keeps its object identity while the response is unchanged.
  */
 
+import type { InstanceSummary } from '../../shared/catalog/instance-lists.ts';
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { DEFAULT_DNS_CONFIG, type DnsSettings } from '../../shared/dns/config.ts';
 import {
@@ -11,9 +12,18 @@ import {
   peerOf,
   type ServiceLookup,
 } from '../../shared/dns/lookups.ts';
+import { SELECTED_HEADER, SELECTION_PARAMETER, samplerFor } from '../../shared/dns/record-selection.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
-import type { HealthEntry, Node, ServiceNode } from '../../shared/model/catalog.ts';
-import { type BufferedResponse, headerOf, isRecord, isSameBody, jsonOf } from '../http/message.ts';
+import type { Node, ServiceNode } from '../../shared/model/catalog.ts';
+import {
+  type BufferedResponse,
+  type HeaderList,
+  headerOf,
+  isRecord,
+  isSameBody,
+  jsonOf,
+} from '../http/message.ts';
+import { withOwnMark } from './cache-key.ts';
 import { readByName } from './read-by-name.ts';
 
 /**
@@ -45,6 +55,8 @@ interface CachedLookup {
 
 /** A larger response takes the place of several. */
 const BYTES_PER_LOOKUP = 64 * 1024;
+/** The first `limit` of a prepared query as a multiple of the answer's size, and its growth with each further read. */
+const [FIRST_LIMIT_FACTOR, LIMIT_GROWTH] = [2, 32];
 /** Bounds a reverse lookup when the agents lack `/v1/internal/ui/nodes`. */
 const MAX_SEARCHED_SERVICES = 500;
 
@@ -62,15 +74,17 @@ export function createHttpLookups({
     bytesOf: ({ body }) => body.length,
   });
   const headers = token === '' ? [] : ['X-Consul-Token', token];
+  const listHeaders = withOwnMark(headers);
 
   /**
    * Returns the parsed response, reusing the previous object if the body is unchanged, or undefined for 404.
    */
-  const get = async (target: string, extra: readonly string[] = []): Promise<unknown> =>
-    parse(target, await read(target, [...headers, ...extra]));
+  const get = async (target: string, sent: HeaderList = headers): Promise<unknown> =>
+    parse(target, await read(target, sent));
   const parse = (target: string, response: BufferedResponse): unknown => {
     if (response.status === 404) return undefined;
     if (response.status !== 200) throw lookupError(response);
+    if (response.list !== undefined) return response.list.items;
     const cached = cache.get(target);
     const isUnchanged = cached !== undefined && isSameBody(cached.body, response.body);
     const entry = isUnchanged ? cached : { body: response.body, value: jsonOf(response) };
@@ -111,8 +125,8 @@ export function createHttpLookups({
         return nodes.find((node) => peerOf(node) === peer && node.Node.toLowerCase() === name);
       },
       service: async (lookup) => {
-        const found = listOf<HealthEntry>(
-          await get(`${serviceTarget(lookup, mode)}&peer=${encodeURIComponent(peer)}`),
+        const found = listOf<InstanceSummary>(
+          await get(`${serviceTarget(lookup, mode)}&peer=${encodeURIComponent(peer)}`, listHeaders),
         );
         // A Consul without peering ignores the parameter.
         return found.every(({ Node: node }) => peerOf(node) !== undefined) ? found : NO_ENTRIES;
@@ -129,13 +143,22 @@ export function createHttpLookups({
       return isRecord(found) && isRecord(found.Node) ? asNode(found.Node) : undefined;
     },
     service: async (lookup) => {
-      const found = await get(serviceTarget(lookup, mode));
-      return Array.isArray(found) ? (found as readonly HealthEntry[]) : NO_ENTRIES;
+      const found = await get(serviceTarget(lookup, mode), listHeaders);
+      return Array.isArray(found) ? (found as readonly InstanceSummary[]) : NO_ENTRIES;
     },
-    preparedQuery: async (nameOrId, datacenter, clientAddress) => {
-      const target = `/v1/query/${encodeURIComponent(nameOrId)}/execute?${mode}${inDatacenter(datacenter)}`;
-      const forwarded = clientAddress === '' ? [] : ['X-Forwarded-For', clientAddress];
-      return asQueryAnswer(await get(target, forwarded));
+    preparedQuery: async (nameOrId, datacenter, clientAddress, selection) => {
+      const records = `${SELECTION_PARAMETER}=${encodeURIComponent(JSON.stringify(selection))}`;
+      const target = `/v1/query/${encodeURIComponent(nameOrId)}/execute?${mode}${inDatacenter(datacenter)}&${records}`;
+      const sent = clientAddress === '' ? listHeaders : [...listHeaders, 'X-Forwarded-For', clientAddress];
+      // Agents that cannot select send the first instances, which usually fill the answer.
+      for (let limit = FIRST_LIMIT_FACTOR * (selection.count + 1); ; limit *= LIMIT_GROWTH) {
+        const response = await read(`${target}&limit=${limit}`, sent);
+        const answer = asQueryAnswer(response);
+        if (answer === undefined || answer.nodes.length < limit) return answer;
+        if (headerOf(response.headers, SELECTED_HEADER.toLowerCase()) !== undefined) return answer;
+        if (samplerFor(answer.nodes, selection, answer.datacenter).isSufficient(selection.count))
+          return answer;
+      }
     },
     nodeByAddress: async (address) => {
       const target = `/v1/catalog/nodes?${mode}&${equals('Address', address)}`;
@@ -167,7 +190,7 @@ function orInconclusive<T>(found: T | undefined): T {
   return found;
 }
 
-const NO_ENTRIES: readonly HealthEntry[] = [];
+const NO_ENTRIES: readonly InstanceSummary[] = [];
 
 /** Agents, views and stored responses all apply these parameters. */
 function consistencyQuery({ allowStale, maxStaleMs }: Staleness): string {
@@ -211,14 +234,18 @@ function asNode(value: Record<string, unknown>): Node | undefined {
     : undefined;
 }
 
-function asQueryAnswer(value: unknown): PreparedQueryAnswer | undefined {
+function asQueryAnswer(response: BufferedResponse): PreparedQueryAnswer | undefined {
+  if (response.status === 404) return undefined;
+  if (response.status !== 200) throw lookupError(response);
+  const { list } = response;
+  const value = list === undefined ? jsonOf(response) : { ...list.envelope, Nodes: list.items };
   if (!isRecord(value)) return undefined;
   const { Service, Datacenter, Nodes, DNS } = value;
   return {
     service: typeof Service === 'string' ? Service : '',
     datacenter: typeof Datacenter === 'string' ? Datacenter : '',
     // Consul sends null for an instance without checks.
-    nodes: listOf<HealthEntry>(Nodes).map((entry) =>
+    nodes: listOf<InstanceSummary>(Nodes).map((entry) =>
       Array.isArray(entry.Checks) ? entry : { ...entry, Checks: [] },
     ),
     ttl: isRecord(DNS) && typeof DNS.TTL === 'string' ? DNS.TTL : '',

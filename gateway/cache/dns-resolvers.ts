@@ -7,10 +7,9 @@ import type { Recursor } from '../../shared/dns/recursion.ts';
 import { createResolver, type DnsResolver } from '../../shared/dns/resolver.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { buffered } from '../http/buffering.ts';
-import { credentials, jsonOf } from '../http/message.ts';
+import { type BufferedResponse, credentials, jsonOf } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { type Dispatch, internalRead } from '../upstream/request.ts';
+import { internalRead, type PoolRequest } from '../upstream/request.ts';
 import { createHttpLookups, type ReadThrough } from './dns-lookups.ts';
 
 export interface DnsResolvers {
@@ -23,7 +22,11 @@ const MAX_CACHED_LOOKUPS = 500;
 /** For lookups that need the leader. An agent waits as long, and by then the client has asked again. */
 const RETRY_FOR_MS = 7000;
 
-export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: Logger): DnsResolvers {
+export function createDnsResolvers(
+  dispatch: (request: PoolRequest) => Promise<BufferedResponse>,
+  upstream: Upstream,
+  log: Logger,
+): DnsResolvers {
   const { dnsRecursors, token: ownToken } = upstream.settings;
   const { lookups } = upstream;
   const config = dnsConfigOf(upstream.settings);
@@ -31,8 +34,8 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
   if (warning !== undefined) log.warn(warning);
   const resolvers = new LruCache<string, DnsResolver>(MAX_RESOLVERS);
   const retryForMs = Math.min(RETRY_FOR_MS, upstream.settings.retryDeadlineMs);
-  const readPool: ReadThrough = async (target, headers) =>
-    buffered(await dispatch({ ...internalRead(target, headers), isUrgent: true, retryForMs }), target);
+  const readPool: ReadThrough = (target, headers) =>
+    dispatch({ ...internalRead(target, headers), isUrgent: true, retryForMs });
   let { datacenter } = upstream.settings;
 
   const mayBeConsul = async (): Promise<boolean> => {

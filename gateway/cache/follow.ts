@@ -52,6 +52,8 @@ interface Reply {
 const BACKOFF: Backoff = { initialMs: 250, maxMs: 10_000, jitter: [0.8, 1.2] };
 /** Minimum interval between requests for rapidly changing data. */
 const MIN_ROUND_MS = 20;
+/** Consul sends a whole list for every change, which would otherwise keep it and the gateway busy. */
+const LIST_BYTES_PER_SECOND = 16 * 1024 * 1024;
 /** After more early, unchanged responses than this, the endpoint is considered non-blocking. */
 const MAX_EARLY_RETURNS = 3;
 /** A response that took longer has blocked, if only for the agent's `max_query_time`. */
@@ -102,8 +104,11 @@ export function follow(options: FollowOptions): () => void {
     if (needsLeader) return { index: undefined };
     index = found;
     if (options.onResponse(response, index) === REREAD) return { index: undefined };
-    const transferMs =
-      (1000 * response.body.length) / (options.maxBytesPerSecond ?? Number.POSITIVE_INFINITY);
+    const { body, list } = response;
+    const isResent = list !== undefined && minIndex > 0;
+    const bytesPerSecond =
+      options.maxBytesPerSecond ?? (isResent ? LIST_BYTES_PER_SECOND : Number.POSITIVE_INFINITY);
+    const transferMs = (1000 * (list?.resentBytes ?? body.length)) / bytesPerSecond;
     pacedMs = Math.floor(Math.min(transferMs, options.waitMs() / 2));
     return {
       index,

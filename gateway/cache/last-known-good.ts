@@ -2,17 +2,21 @@
 
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../shared/env.ts';
-import { concatChunks } from '../../shared/http/body.ts';
+import { collect, concatChunks } from '../../shared/http/body.ts';
 import {
   type BufferedResponse,
+  discard,
+  EMPTY,
   headerOf,
   isBuffered,
   isRecord,
+  type ParsedList,
   parseJson,
   type UpstreamResponse,
   withoutHeaders,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
+import { arrayPieces, joinedPieces, textStream } from '../http/text-stream.ts';
 import { hasUnknownHeader } from './cache-key.ts';
 import type { SharedState } from './store.ts';
 import { lastContactMs } from './views.ts';
@@ -39,12 +43,14 @@ export interface LastKnownGood {
    * @param maxStaleMs limit on the time since its server's last contact with the leader, as in `max_stale`
    * @param aclsEnabled unless true, only responses stored without ACLs are returned
    * @param maxAgeMs limit on the time since it was received, for the permissions that it was stored with
+   * @param restore parses a stored list. Without it, a list is a miss
    */
   lookup(
     key: string,
     maxStaleMs: number,
     aclsEnabled?: boolean,
     maxAgeMs?: (fingerprint: string | undefined) => number,
+    restore?: (storedMs: number, text: () => ReadableStream<Uint8Array>) => Promise<ParsedList>,
   ): Promise<BufferedResponse | undefined>;
   /** Removes the response for all gateways that share the store. Never rejects. */
   evict(key: string): Promise<void>;
@@ -62,6 +68,8 @@ interface StoredHead {
   readonly fingerprint?: string | undefined;
   /** How long its server had been without contact with the leader at `storedMs`. */
   readonly contactMs?: number;
+  /** The body is a `ParsedList`'s items as gzipped JSON. Its `status` is stored as `listStatus`, which 0.10.0 takes for a miss. */
+  readonly isList?: boolean;
 }
 
 export const REWRITE_MS = 1000;
@@ -69,6 +77,10 @@ const MAX_KEYS = 10_000;
 /** Beyond this many per TTL, a response that may never be read again is stored only at its second read. */
 const MAX_NEW_DOUBTFUL = 1000;
 const MAX_BODY_BYTES = 1024 * 1024;
+/** Compressed. */
+const MAX_LIST_BYTES = 8 * 1024 * 1024;
+/** Spaces out the writes of a list, whose encoding takes as long as receiving it. */
+const LIST_REWRITE_MS_PER_ITEM = 5;
 const LINE_FEED = 0x0a;
 /** A response that is dated further in the future has an unknown age. */
 const MAX_SKEW_MS = 60_000;
@@ -123,7 +135,12 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       if (response.status === 404) return storeMissing(key, indexOf(response), ageMs);
       if (response.status !== 200 || !isBuffered(response) || response.body.length > MAX_BODY_BYTES) return;
       const nowMs = clock.monotonicMs();
-      if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
+      const items = response.list?.items;
+      const isEncoded = items === undefined || encodedLists.has(items);
+      const rewriteMs = isEncoded
+        ? REWRITE_MS
+        : Math.max(REWRITE_MS, LIST_REWRITE_MS_PER_ITEM * items.length);
+      if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < rewriteMs) return;
       if (!writtenMs.has(key) && isDoubtful(key, response.body) && !admitsDoubtful(key, nowMs)) return;
       const name = claim(key, ageMs);
       if (name === undefined) return;
@@ -140,13 +157,17 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
         fingerprint,
         contactMs: Math.max(0, Math.round(lastContactMs(response.headers) - addedMs)),
       };
+      const claimedMs = newestMs.get(name);
+      const body = items === undefined ? response.body : await encodeList(items, clock);
+      if (body === undefined || newestMs.get(name) !== claimedMs) return;
+      const fields = items === undefined ? head : { ...head, status: undefined, listStatus: head.status };
       // A line of JSON, then the body.
-      const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
-      const stored = concatChunks([line, response.body], line.length + response.body.length);
+      const line = new TextEncoder().encode(`${JSON.stringify(fields)}\n`);
+      const stored = concatChunks([line, body], line.length + body.length);
       await state.set(name, stored, ttlMs);
     },
     evict,
-    lookup: async (key, maxStaleMs, aclsEnabled = false, maxAgeMs = () => ttlMs) => {
+    lookup: async (key, maxStaleMs, aclsEnabled = false, maxAgeMs = () => ttlMs, restore = undefined) => {
       const nowMs = clock.nowMs();
       const name = nameOf(key);
       const stored = await state.get(name);
@@ -158,9 +179,41 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
       const { contactMs = 0, fingerprint } = head;
       if (ageMs > Math.min(maxStaleMs - contactMs, ttlMs, maxAgeMs(fingerprint))) return undefined;
-      return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs, contactMs);
+      const body = stored.subarray(lineEnd + 1);
+      if (!head.isList) return markedStale({ ...head, body }, ageMs, contactMs);
+      // A list that is damaged, or does not fit, is a miss.
+      const list = await restore?.(head.storedMs, () => gunzipped(body)).catch(() => undefined);
+      return list && markedStale({ ...head, body: EMPTY, list }, ageMs, contactMs);
     },
   };
+}
+
+const encodedLists = new WeakMap<readonly object[], Uint8Array>();
+
+/** @returns undefined if the result is too large to store */
+async function encodeList(items: readonly object[], clock: Clock): Promise<Uint8Array | undefined> {
+  const known = encodedLists.get(items);
+  if (known !== undefined) return known;
+  const pieces = arrayPieces([joinedPieces(items, (some) => JSON.stringify(some).slice(1, -1))]);
+  const body = await collect(
+    transformed(textStream(pieces, clock), new CompressionStream('gzip')),
+    MAX_LIST_BYTES,
+  );
+  if (!(body instanceof Uint8Array)) return discard({ status: 200, headers: [], body });
+  encodedLists.set(items, body);
+  return body;
+}
+
+function gunzipped(body: Uint8Array): ReadableStream<Uint8Array> {
+  return transformed(new Blob([body as Uint8Array<ArrayBuffer>]).stream(), new DecompressionStream('gzip'));
+}
+
+/** TypeScript's lib keeps ArrayBuffer and SharedArrayBuffer apart; no body here is ever shared memory. */
+function transformed(
+  source: ReadableStream<Uint8Array>,
+  codec: CompressionStream,
+): ReadableStream<Uint8Array> {
+  return (source as ReadableStream<Uint8Array<ArrayBuffer>>).pipeThrough(codec);
 }
 
 /** Keys hold tokens; only their hash leaves the process. */
@@ -200,20 +253,20 @@ function isEmptyList(body: Uint8Array): boolean {
 }
 
 export function markedStale(
-  { status, headers, body }: BufferedResponse,
+  { status, headers, body, list }: BufferedResponse,
   ageMs: number,
   contactMs: number,
 ): BufferedResponse {
   const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(contactMs + ageMs)];
   const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];
-  return { status, headers: [...withoutHeaders(headers, NOT_STORED), ...contact, ...marks], body };
+  return { status, headers: [...withoutHeaders(headers, NOT_STORED), ...contact, ...marks], body, list };
 }
 
 /** Treats a malformed entry as a miss, because another gateway version may have written it. */
 function headOf(json: Uint8Array): StoredHead | undefined {
   const head = parseJson(new TextDecoder().decode(json));
   if (!isRecord(head)) return undefined;
-  const { status, headers, storedMs, isGuarded, fingerprint, contactMs } = head;
+  const { listStatus, status = listStatus, headers, storedMs, isGuarded, fingerprint, contactMs } = head;
   if (typeof status !== 'number' || typeof storedMs !== 'number' || !Array.isArray(headers)) return undefined;
   return headers.every((part) => typeof part === 'string')
     ? {
@@ -221,6 +274,7 @@ function headOf(json: Uint8Array): StoredHead | undefined {
         headers,
         storedMs,
         isGuarded: isGuarded === true,
+        isList: listStatus !== undefined,
         fingerprint: typeof fingerprint === 'string' ? fingerprint : undefined,
         contactMs: typeof contactMs === 'number' ? contactMs : 0,
       }

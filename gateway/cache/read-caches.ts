@@ -6,6 +6,7 @@ import { blockingShare } from '../upstream/connection-limits.ts';
 import { settlesWithin } from '../upstream/outage.ts';
 import { type Dispatch, internalRead, type Layer } from '../upstream/request.ts';
 import { createRetainedResponses, type RetainedResponses } from './conditional-reads.ts';
+import type { LargeLists } from './large-lists.ts';
 import { type StaleIfError, staleIfError } from './stale-if-error.ts';
 import { layeredState, type SharedState } from './store.ts';
 import { createTokenValidator, type TokenValidator } from './token-validator.ts';
@@ -39,6 +40,7 @@ export function createReadCaches(
   live: Dispatch,
   upstream: Upstream,
   { sharedState, durableState, siblingState }: Stores,
+  lists: LargeLists,
 ): ReadCaches {
   const { poller: outage, settings, counters, isLongRunning, clock } = upstream;
   const limits = {
@@ -81,7 +83,7 @@ export function createReadCaches(
     retained,
     tokens,
     fallback: staleIfError({ ...options, state: sharedState }),
-    discoveryFallback: staleIfError({ ...options, state, failsFast: true }),
+    discoveryFallback: staleIfError({ ...options, state, lists, failsFast: true }),
   };
 }
 

@@ -7,7 +7,8 @@ import { IncompleteCatalog } from '../upstream/awaited-services.ts';
 import { LASTING_OUTAGE_MS, type OutageState, settlesWithin } from '../upstream/outage.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
-import { coalescingKey } from './cache-key.ts';
+import { coalescingKey, isOwnRead, withoutOwnMark } from './cache-key.ts';
+import type { LargeLists } from './large-lists.ts';
 import {
   createLastKnownGood,
   type LastKnownGoodOptions,
@@ -24,6 +25,7 @@ export interface StaleIfErrorOptions extends LastKnownGoodOptions {
   /** The extra time that a read needs on a long link. */
   readonly allowanceMs?: () => number;
   readonly views?: Pick<Views, 'lastKnown'>;
+  readonly lists?: Pick<LargeLists, 'restore'>;
   /** During a lasting outage, fails a read without a stored response at once instead of retrying it. */
   readonly failsFast?: boolean;
   readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since' | 'validationOf'>;
@@ -64,7 +66,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
   const storesWithAcls = options.ttlMs > 0 && aclCacheTtlMs > retryForMs;
 
   /** When each body that a view has served is next stored. */
-  const keepAfterMs = new WeakMap<Uint8Array, number>();
+  const keepAfterMs = new WeakMap<object, number>();
 
   /** @param receivedMs monotonic */
   const store = async (
@@ -103,7 +105,9 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
       const isSame = fingerprint !== undefined && fingerprint === validation?.epoch.fingerprint;
       return isSame ? Math.max(epochMs, nowMs - validation.unchangedSinceMs) : epochMs;
     };
-    const stored = await lookup(keyOf(request), maxStaleMs, tokens.aclsEnabled(), maxAgeMs);
+    const { lists } = options;
+    const restore = lists && isOwnRead(request.headers) ? lists.restore.bind(lists, request) : undefined;
+    const stored = await lookup(keyOf(request), maxStaleMs, tokens.aclsEnabled(), maxAgeMs, restore);
     return (
       stored ?? (isViewUsable ? markedStale(viewed, Math.floor(viewAgeMs), viewed.contactMs) : undefined)
     );
@@ -186,10 +190,11 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
   };
   const keep = (request: PoolRequest, response: ViewResponse): void => {
     const nowMs = clock.monotonicMs();
-    const afterMs = keepAfterMs.get(response.body);
+    const version = response.list?.items ?? response.body;
+    const afterMs = keepAfterMs.get(version);
     if (nowMs < (afterMs ?? nowMs) || allowedAgeMs(request) === undefined) return;
     // The first write is dropped if it closely follows that of the previous body.
-    keepAfterMs.set(response.body, nowMs + (afterMs === undefined ? REWRITE_MS : KEEP_MS));
+    keepAfterMs.set(version, nowMs + (afterMs === undefined ? REWRITE_MS : KEEP_MS));
     void store(request, response, response.confirmedMs);
   };
   const markInOutage = (response: ViewResponse): BufferedResponse => {
@@ -209,7 +214,7 @@ function allowedAgeMs({ kind }: PoolRequest): number | undefined {
 }
 
 function keyOf({ target, headers }: PoolRequest): string {
-  return coalescingKey(withoutQuery(target, 'index', 'wait', 'max_stale'), headers);
+  return coalescingKey(withoutQuery(target, 'index', 'wait', 'max_stale'), withoutOwnMark(headers));
 }
 
 /** Lets a read finish in the background, where it refreshes the stored response. */

@@ -175,6 +175,7 @@ export function createViews(options: ViewsOptions): Views {
       onResponse: (response) => {
         // An agent with caching disabled treats `?cached` as a normal read, which a view must not replace.
         if (isCached && headerOf(response.headers, 'x-cache') === undefined) return refuse();
+        if (response.list?.isKept === false) return refuse();
         const before = view.state?.body;
         view.state = stateOf(response, before, response.receivedMs ?? clock.monotonicMs());
         view.isBroken = false;
@@ -268,7 +269,7 @@ const RENEWED: ReadonlySet<string> = new Set(['age', 'date', 'x-cache', 'x-consu
 
 /** Reuses the previous buffer if the body is unchanged, so that caches keyed by its identity stay valid. */
 function stateOf(
-  { status, headers, body }: BufferedResponse,
+  { status, headers, body, list }: BufferedResponse,
   before: Uint8Array | undefined,
   nowMs: number,
 ): State {
@@ -276,6 +277,7 @@ function stateOf(
     status,
     headers: withoutHeaders(headers, RENEWED),
     body: before !== undefined && isSameBody(before, body) ? before : compactBytes(body),
+    list,
     confirmedMs: nowMs,
     contactMs: lastContactMs(headers),
     cacheAgeMs: wholeNumber(headerOf(headers, 'age')) * 1000,
@@ -304,7 +306,8 @@ function currentResponse(
   const headers = [...state.headers, 'X-Consul-Lastcontact', String(wholeMs)];
   const ageMs = state.cacheAgeMs === 0 ? 0 : state.cacheAgeMs + sinceMs;
   if (isCached) headers.push('X-Cache', 'HIT', 'Age', String(Math.floor(ageMs / 1000)));
-  const response = { status: state.status, body: state.body, headers, confirmedMs: state.confirmedMs };
+  const { status, body, list, confirmedMs } = state;
+  const response = { status, body, list, headers, confirmedMs };
   state.rendered = { response, contactMs: wholeMs };
   return response;
 }

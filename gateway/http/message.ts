@@ -25,6 +25,19 @@ interface ResponseHead {
 /** A response that can be shared, cached and inspected. */
 export interface BufferedResponse extends ResponseHead {
   readonly body: Uint8Array;
+  /** Takes the place of a large body in the response to one of the gateway's own reads. */
+  readonly list?: ParsedList | undefined;
+}
+
+export interface ParsedList {
+  /** The same array while it is unchanged. */
+  readonly items: readonly object[];
+  /** The other members, if the list was an object's `Nodes`. */
+  readonly envelope?: Record<string, unknown> | undefined;
+  /** The size of the body, if the agent sends all of it for each change. */
+  readonly resentBytes?: number;
+  /** Whether it is counted against the memory limit. Otherwise it must not outlive the request. */
+  readonly isKept: boolean;
 }
 
 /** A response with a single reader. Cancelling the stream cancels the upstream request. */

@@ -120,7 +120,9 @@ export class AwaitedServices {
     if (!isBuffered(response)) response.body.cancel().catch(() => undefined);
     if (kind.blocking !== undefined) await sleep(this.#clock, BLOCKING_PAUSE_MS);
     const hasInstances =
-      kind.subject !== undefined && isBuffered(response) && response.body.length >= MIN_INSTANCE_BYTES;
+      kind.subject !== undefined &&
+      isBuffered(response) &&
+      (response.list !== undefined || response.body.length >= MIN_INSTANCE_BYTES);
     throw new IncompleteCatalog(hasInstances ? response : undefined);
   }
 }

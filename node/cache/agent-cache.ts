@@ -73,6 +73,7 @@ interface Entry<Reply> {
 export class AgentCache<Reply extends IndexedReply> {
   readonly #env: Env;
   readonly #idleMs: number;
+  readonly #bytesOf: (reply: Reply) => number;
   readonly #entries: LruCache<string, Entry<Reply>>;
   readonly #pending = new Map<string, Promise<Entry<Reply>>>();
   #bytes = 0;
@@ -80,7 +81,13 @@ export class AgentCache<Reply extends IndexedReply> {
   #counters: ReadonlyMap<CacheType, CacheCounters> | undefined;
 
   /** @param idleMs entries unused for this long are evicted */
-  constructor(env: Env, maxEntries = MAX_ENTRIES, idleMs = IDLE_MS) {
+  constructor(
+    env: Env,
+    maxEntries = MAX_ENTRIES,
+    idleMs = IDLE_MS,
+    bytesOf: (reply: Reply) => number = valueSize,
+  ) {
+    this.#bytesOf = bytesOf;
     this.#env = env;
     this.#entries = new LruCache(maxEntries, {
       dispose: (entry) => {
@@ -279,7 +286,7 @@ export class AgentCache<Reply extends IndexedReply> {
   /** A refresh changes an entry's size, which `LruCache` cannot follow. */
   #measure(key: string, entry: Entry<Reply>): void {
     if (entry.stop.signal.aborted) return;
-    const bytes = key.length + valueSize(entry.reply);
+    const bytes = key.length + this.#bytesOf(entry.reply);
     this.#bytes += bytes - entry.bytes;
     entry.bytes = bytes;
     while (this.#bytes > MAX_BYTES && this.#entries.size > 1) this.#entries.pop();

@@ -3,16 +3,18 @@
  * none.
  */
 
-import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
-import { type Random, shuffle } from '../../shared/env.ts';
+import { catchMaybe, chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
+import type { Random } from '../../shared/env.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
-import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
+import type { QueryFailover, QueryMatches, RecordSelection } from '../../shared/model/prepared-query.ts';
+import { isUpgradeRequired } from '../rpc/call-level.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import {
   catalogListDatacenters,
   preparedQueryExecute,
   preparedQueryExecuteRemote,
 } from '../rpc/endpoints.ts';
+import { inOrder, type Records, selectRecords } from '../rpc/query-order.ts';
 
 /** Reads from a datacenter ('' for the local one) with the request's consistency mode and token. */
 export type DatacenterReader = <Args, Result>(
@@ -35,6 +37,8 @@ export interface QueryExecution {
   /** Maximum nodes in the result. 0 or less means no limit. */
   readonly limit: number;
   readonly connect: boolean;
+  /** Limits the result to what a DNS answer needs. */
+  readonly selection?: RecordSelection | undefined;
 }
 
 export interface ExecutedQuery {
@@ -50,9 +54,6 @@ export interface ExecutedQuery {
   readonly failovers: number;
 }
 
-/** How far down the list to search for the near node. Sorting by distance puts it close to the top. */
-const NEAR_SEARCH_DEPTH = 10;
-
 /**
  * Skips failover datacenters that return an error.
  *
@@ -65,10 +66,11 @@ export function executeQuery(
   random: Random,
 ): MaybePromise<ExecutedQuery> {
   const first = { ...execution, sourceAddress: '' };
-  return chain(readFirst(read, first), (found) => {
+  return chain(readFirst(read, first, random), (found) => {
     // Most queries do not depend on the source address, and omitting it lets all clients share one cached
     // result.
-    const matches = found.wantsSource && execution.sourceAddress !== '' ? readFirst(read, execution) : found;
+    const matches =
+      found.wantsSource && execution.sourceAddress !== '' ? readFirst(read, execution, random) : found;
     return chain(matches, (local) => {
       const datacenter = execution.datacenter || execution.ownDatacenter;
       const executed = executedBy(local, datacenter, execution.limit, random, 0);
@@ -78,9 +80,34 @@ export function executeQuery(
   });
 }
 
-function readFirst(read: DatacenterReader, execution: QueryExecution): MaybePromise<QueryMatches> {
-  const { query, connect, near, agentNode, sourceAddress } = execution;
-  return read(preparedQueryExecute, { query, connect, near, agentNode, sourceAddress }, execution.datacenter);
+function readFirst(
+  read: DatacenterReader,
+  execution: QueryExecution,
+  random: Random,
+): MaybePromise<QueryMatches> {
+  const { query, connect, near, agentNode, sourceAddress, datacenter } = execution;
+  const args = { query, connect, near, agentNode, sourceAddress };
+  return readSelected(execution, datacenter, random, (more) =>
+    read(preparedQueryExecute, { ...args, ...more }, datacenter),
+  );
+}
+
+/** Lets the servers select the instances, unless they run 0.10.0. */
+function readSelected(
+  { selection, ownDatacenter }: QueryExecution,
+  datacenter: string,
+  random: Random,
+  read: (more: { records?: Records }) => MaybePromise<QueryMatches>,
+): MaybePromise<QueryMatches> {
+  if (selection === undefined) return read({});
+  const records = { selection, datacenter: datacenter || ownDatacenter };
+  return catchMaybe(
+    () => read({ records }),
+    (error) => {
+      if (!isUpgradeRequired(error)) throw error;
+      return chain(read({}), (matches) => selectRecords(matches, records, random));
+    },
+  );
 }
 
 function mayFailOver({
@@ -115,7 +142,9 @@ async function failOver(
     const args = { service, dns, connect: execution.connect };
     let remote: QueryMatches;
     try {
-      remote = await read(preparedQueryExecuteRemote, args, datacenter);
+      remote = await readSelected(execution, datacenter, random, (more) =>
+        read(preparedQueryExecuteRemote, { ...args, ...more }, datacenter),
+      );
     } catch {
       // Fail over to the next target.
       continue;
@@ -163,18 +192,4 @@ function executedBy(
     peer: matches.service.Peer ?? '',
     failovers,
   };
-}
-
-/** Shuffles the nodes, sorts them by distance if known, and moves the near node to the front. */
-function inOrder({ nodes, ranks, near }: QueryMatches, random: Random): HealthEntry[] {
-  const order = shuffle(random, [...nodes.keys()]);
-  if (ranks !== null) order.sort((a, b) => (ranks[a] ?? 0) - (ranks[b] ?? 0));
-  const ordered = order.map((i) => nodes[i] as HealthEntry);
-  if (near === '') return ordered;
-  const wanted = near.toLowerCase();
-  const at = ordered
-    .slice(0, NEAR_SEARCH_DEPTH)
-    .findIndex(({ Node: { Node: name } }) => name.toLowerCase() === wanted);
-  if (at > 0) [ordered[0], ordered[at]] = [ordered[at] as HealthEntry, ordered[0] as HealthEntry];
-  return ordered;
 }

@@ -89,12 +89,15 @@ export interface Backend {
    * A stale read of the local datacenter, from memory. Servers serve it after their first leader contact, and
    * clients from their cache of frequent reads. It is synchronous unless a client must revalidate the token.
    * If it returns undefined, use `read`.
+   *
+   * @param read replaces `read` for a client's cache. All callers of a read must pass an equivalent one
    */
-  readLocal<Args, Result>(
+  readLocal<Args, Result, Summary = Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
-  ): MaybePromise<ReadReply<Result> | undefined>;
+    read?: (options: ReadOptions) => Promise<ReadReply<Summary>>,
+  ): MaybePromise<ReadReply<Result | Summary> | undefined>;
 
   /** The milliseconds since this server's last leader contact, while it knows no leader. Servers only. */
   leaderlessMs?(): number | undefined;

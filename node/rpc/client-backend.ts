@@ -147,12 +147,13 @@ class RemoteBackend implements ClientBackend {
   }
 
   /** Serves frequent reads from cache; see `FollowedReads`. */
-  readLocal<Args, Result>(
+  readLocal<Args, Result, Summary = Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
-  ): MaybePromise<ReadReply<Result> | undefined> {
-    return chain(this.#followed.get(endpoint, args, token), (reply) => {
+    read?: (options: ReadOptions) => Promise<ReadReply<Summary>>,
+  ): MaybePromise<ReadReply<Result | Summary> | undefined> {
+    return chain(this.#followed.get(endpoint, args, token, read), (reply) => {
       // No server sees this read.
       if (reply !== undefined) this.#countServiceQuery(endpoint.name, args, isEmptyList(reply.value));
       const { lostForMs } = this.#route;

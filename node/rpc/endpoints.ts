@@ -51,6 +51,7 @@ import {
   PreparedQueryDefinition,
   type QueryMatches,
   QueryService,
+  RecordSelection,
 } from '../../shared/model/prepared-query.ts';
 import {
   anything,
@@ -527,6 +528,13 @@ export const preparedQueryGet = readEndpoint('PreparedQuery.Get', { id: text() }
 export const preparedQueryList = readEndpoint('PreparedQuery.List', {}, listOf(PreparedQuery));
 /** Resolves a name or ID to a query and renders its template. Fails with `not-found`. */
 export const preparedQueryExplain = readEndpoint('PreparedQuery.Explain', { query: text() }, PreparedQuery);
+const records = optional(
+  struct(
+    'Returns only the instances for one DNS answer.',
+    { selection: RecordSelection, datacenter: text() },
+    { level: 10 },
+  ),
+);
 /** One datacenter's part of an execution, see `executeQuery`. Fails with `not-found`. */
 export const preparedQueryExecute = readEndpoint(
   'PreparedQuery.Execute',
@@ -536,13 +544,14 @@ export const preparedQueryExecute = readEndpoint(
     near: text('Overrides the `Near` of the query: a node name, `_ip` or empty.'),
     agentNode: text('The node that `_agent` resolves to.'),
     sourceAddress: text('The address that `_ip` resolves to. Empty if unknown or not yet needed.'),
+    records,
   },
   unchecked<QueryMatches>(),
 );
 /** Executes a query that another datacenter has already resolved. */
 export const preparedQueryExecuteRemote = readEndpoint(
   'PreparedQuery.ExecuteRemote',
-  { service: QueryService, dns: PreparedQuery.fields.DNS, connect: bool() },
+  { service: QueryService, dns: PreparedQuery.fields.DNS, connect: bool(), records },
   unchecked<QueryMatches>(),
 );
 

@@ -4,10 +4,12 @@
  */
 
 import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
+import { lineageOf } from '../../shared/catalog/list-copies.ts';
+import { valueSize } from '../../shared/collections/value-size.ts';
 import type { Env } from '../../shared/env.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import { AgentCache } from '../cache/agent-cache.ts';
-import type { Backend, ReadReply } from './backend.ts';
+import type { Backend, ReadOptions, ReadReply } from './backend.ts';
 import type { ReadEndpoint } from './endpoint.ts';
 
 /** Requests per counting period that justify a dedicated blocking query. */
@@ -31,15 +33,19 @@ export class FollowedReads {
     this.#env = env;
     this.#read = read;
     this.#epochs = epochs;
-    this.#cache = new AgentCache(env, maxFollowed, IDLE_MS);
+    this.#cache = new AgentCache(env, maxFollowed, IDLE_MS, (reply) =>
+      // A copy of a large list has a budget of its own, and measuring it after each change would cost more than the change.
+      Array.isArray(reply.value) && lineageOf(reply.value) !== undefined ? 0 : valueSize(reply),
+    );
   }
 
   /** Returns the cached response, or undefined on a miss. Frequent misses add a followable read to the cache. */
-  get<Args, Result>(
+  get<Args, Result, Summary = Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
-  ): MaybePromise<ReadReply<Result> | undefined> {
+    read?: (options: ReadOptions) => Promise<ReadReply<Summary>>,
+  ): MaybePromise<ReadReply<Result | Summary> | undefined> {
     if (!endpoint.isFollowable) return undefined;
     const key = `${endpoint.name} ${JSON.stringify([args, token])}`;
     const epochStartMs = () => this.#epochs(token);
@@ -47,14 +53,13 @@ export class FollowedReads {
     if (followed === undefined && this.#isFrequent(key)) {
       const options = { datacenter: '', token, consistency: 'stale' } as const;
       const lookup = { key, kind: 'refresh', epochStartMs } as const;
-      this.#cache
-        .get({ ...lookup, fetch: (blocking) => this.#read(endpoint, args, { ...options, ...blocking }) })
-        .catch(() => {
-          // The next request to a server surfaces the error.
-        });
+      const fetch = read ?? ((given: ReadOptions) => this.#read(endpoint, args, given));
+      this.#cache.get({ ...lookup, fetch: (blocking) => fetch({ ...options, ...blocking }) }).catch(() => {
+        // The next request to a server surfaces the error.
+      });
     }
     // The key holds the endpoint's name, which fixes the type of its result.
-    return followed as MaybePromise<ReadReply<Result> | undefined>;
+    return followed as MaybePromise<ReadReply<Result | Summary> | undefined>;
   }
 
   stop(): void {

@@ -74,6 +74,9 @@ export function serviceQueryCounter(metrics: Metrics): CountServiceQuery {
   };
 }
 
+/** Whether the value is an empty list, or the `InstanceChanges` that stand for one. */
 export function isEmptyList(value: unknown): boolean {
+  if (typeof value === 'object' && value !== null && 'Since' in value && 'Nodes' in value)
+    return value.Since === 0 && isEmptyList(value.Nodes);
   return (value instanceof LazyList || Array.isArray(value)) && value.length === 0;
 }

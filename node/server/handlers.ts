@@ -1,6 +1,6 @@
 /** The endpoint handler interfaces, which separate state access from forwarding, blocking and rendering. */
 
-import type { Env } from '../../shared/env.ts';
+import type { Env, Random } from '../../shared/env.ts';
 import type { LazyList } from '../lib/lazy-list.ts';
 import type { Steps } from '../lib/steps.ts';
 import type { AclView } from '../rpc/access.ts';
@@ -37,6 +37,8 @@ export interface ReadHandler<Args, Result> {
   queryFiltered?(tables: Tables, args: Args, view: AclView): Steps<HandlerResult<Result>>;
   /** For ACL-filtered callers: the underlying query, and how to aggregate its filtered result. */
   parts?(args: Args): Aggregation<Result> | undefined;
+  /** For a random part of a result, which is drawn for each read from the cached and filtered whole. It cannot block. */
+  sample?(args: Args): Sampling<Result> | undefined;
 }
 
 /** A list result may be a `LazyList`, which builds its items during rendering. */
@@ -48,6 +50,12 @@ export interface Aggregation<Result> {
   readonly handler: AnyReadHandler;
   readonly args: unknown;
   sum(parts: unknown): Result | Steps<Result>;
+}
+
+export interface Sampling<Result> {
+  /** Those of the whole result. */
+  readonly args: unknown;
+  draw(whole: Result, random: Random): Result;
 }
 
 export interface WriteHandler<Args, Result> {

@@ -1,10 +1,10 @@
 /** Health filtering and SRV weights for service instances. */
 
-import type { HealthCheck, HealthEntry } from '../model/catalog.ts';
+import type { CheckSummary, InstanceSummary } from '../catalog/instance-lists.ts';
 import { isMaintenanceCheck } from '../model/instance-state.ts';
 
 /** Considers only the checks of the node and of this instance. An instance without checks is healthy. */
-export function isHealthy(entry: HealthEntry, onlyPassing: boolean): boolean {
+export function isHealthy(entry: InstanceSummary, onlyPassing: boolean): boolean {
   return entry.Checks.every((check) => {
     if (check.ServiceID !== '' && check.ServiceID !== entry.Service.ID) return true;
     return onlyPassing ? check.Status === 'passing' : check.Status !== 'critical';
@@ -12,7 +12,7 @@ export function isHealthy(entry: HealthEntry, onlyPassing: boolean): boolean {
 }
 
 /** The SRV weight (0–65535), derived from the node's checks and the checks with the service's name. */
-export function srvWeight(entry: HealthEntry): number {
+export function srvWeight(entry: InstanceSummary): number {
   const { Weights, Service } = entry.Service;
   const checks = entry.Checks.filter((check) => check.ServiceName === '' || check.ServiceName === Service);
   switch (worstStatus(checks)) {
@@ -29,7 +29,7 @@ export function srvWeight(entry: HealthEntry): number {
 }
 
 function worstStatus(
-  checks: readonly HealthCheck[],
+  checks: readonly CheckSummary[],
 ): 'passing' | 'warning' | 'critical' | 'maintenance' | 'unknown' {
   const seen = new Set<string>();
   for (const check of checks) {

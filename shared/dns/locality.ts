@@ -1,6 +1,7 @@
 /** Zone-aware lookups: groups instances by their distance from the resolver. */
 
-import type { HealthEntry, Locality } from '../model/catalog.ts';
+import type { InstanceSummary } from '../catalog/instance-lists.ts';
+import type { Locality } from '../model/catalog.ts';
 import type { DnsConfig } from './config.ts';
 
 /** Whether answers depend on the resolver's zone or region. */
@@ -14,17 +15,18 @@ export function missingLocalityWarning(config: DnsConfig, remedy: string): strin
   return `locality_aware_lookup has no effect without ${remedy}`;
 }
 
-/** Returns the instances in the resolver's zone, then those in its region, each in the given order. */
-export function nearbyInstances(entries: readonly HealthEntry[], config: DnsConfig): HealthEntry[][] {
-  if (!isLocalityAware(config)) return [];
+/** Returns tests for the resolver's zone, its region and any place, in order of preference. */
+export function vicinities(config: DnsConfig): ((entry: InstanceSummary) => boolean)[] {
+  if (!isLocalityAware(config)) return [() => true];
   const { region, zone } = config.locality;
   // Some clouds use the same zone names in every region.
   const isInZone = ({ Region = '', Zone }: Locality) =>
-    zone !== '' && Zone === zone && (Region === region || Region === '' || region === '');
-  const isInRegion = ({ Region }: Locality) => region !== '' && Region === region;
-  return [isInZone, isInRegion].map((isNear) => entries.filter((entry) => isNear(localityOf(entry))));
+    Zone === zone && (Region === region || Region === '' || region === '');
+  const isInRegion = ({ Region }: Locality) => Region === region;
+  const tests = [...(zone === '' ? [] : [isInZone]), ...(region === '' ? [] : [isInRegion]), () => true];
+  return tests.map((isNear) => (entry) => isNear(localityOf(entry)));
 }
 
-function localityOf({ Node, Service }: HealthEntry): Locality {
+function localityOf({ Node, Service }: InstanceSummary): Locality {
   return (Service.Locality?.Zone || Service.Locality?.Region ? Service.Locality : Node.Locality) ?? {};
 }

@@ -1,7 +1,9 @@
 /** The DNS resolver's interface to the catalog. Agents implement it directly, gateways over HTTP. */
 
 import type { MaybePromise } from '../async/maybe-promise.ts';
-import type { HealthEntry, Node } from '../model/catalog.ts';
+import type { InstanceSummary } from '../catalog/instance-lists.ts';
+import type { Node } from '../model/catalog.ts';
+import type { RecordSelection } from '../model/prepared-query.ts';
 
 export interface ServiceLookup {
   readonly service: string;
@@ -15,7 +17,7 @@ export interface ServiceLookup {
 export interface PreparedQueryAnswer {
   readonly service: string;
   readonly datacenter: string;
-  readonly nodes: readonly HealthEntry[];
+  readonly nodes: readonly InstanceSummary[];
   /** A Go duration, or '' if unset. */
   readonly ttl: string;
 }
@@ -29,12 +31,16 @@ export interface DnsLookups {
   /** Finds a node by case-insensitive name, or else by a unique ID prefix of at least 2 characters. */
   node(name: string, datacenter: string): MaybePromise<Node | undefined>;
   /** All instances with node and checks, whatever their health, ordered by node then service ID. */
-  service(lookup: ServiceLookup): MaybePromise<readonly HealthEntry[]>;
-  /** Returns undefined if the query does not exist. `clientAddress` is used for `near=_ip`. */
+  service(lookup: ServiceLookup): MaybePromise<readonly InstanceSummary[]>;
+  /**
+   * Returns undefined if the query does not exist. `clientAddress` is used for `near=_ip`. The result may omit the
+   * instances that the answer to `selection` has no room or no record for.
+   */
   preparedQuery(
     nameOrId: string,
     datacenter: string,
     clientAddress: string,
+    selection: RecordSelection,
   ): MaybePromise<PreparedQueryAnswer | undefined>;
   /** First node of the local datacenter with exactly this address. */
   nodeByAddress(address: string): MaybePromise<Node | undefined>;

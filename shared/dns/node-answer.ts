@@ -1,6 +1,7 @@
 /** Answers node queries with address, CNAME and metadata TXT records. */
 
 import { chain, isPromise, type MaybePromise } from '../async/maybe-promise.ts';
+import type { NodeSummary } from '../catalog/instance-lists.ts';
 import { parseIp } from '../formats/ip.ts';
 import type { Node } from '../model/catalog.ts';
 import { ttlSeconds } from './config.ts';
@@ -35,7 +36,7 @@ export function answerNode(
  */
 export function nodeAddressRecords(
   context: ResolverContext,
-  node: Node,
+  node: NodeSummary,
   type: number,
   owner: Name | undefined,
   depth: number,

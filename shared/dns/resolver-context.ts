@@ -1,10 +1,13 @@
 /** The context shared by all resolver lookups, and the cache of rendered records. */
 
 import type { MaybePromise } from '../async/maybe-promise.ts';
+import type { InstanceSummary } from '../catalog/instance-lists.ts';
+import { lineageOf } from '../catalog/list-copies.ts';
 import type { Env } from '../env.ts';
 import type { Logger } from '../log.ts';
 import type { Node } from '../model/catalog.ts';
 import type { DnsConfig } from './config.ts';
+import type { InstanceSampler } from './instance-sampler.ts';
 import type { DnsLookups } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { Name } from './name.ts';
@@ -13,7 +16,6 @@ import type { ZoneNames } from './records.ts';
 import { soaRecord } from './records.ts';
 import type { Recursion } from './recursion.ts';
 import type { Sections } from './sections.ts';
-import type { InstanceSampler } from './service-instances.ts';
 import type { SizeLimits } from './trimming.ts';
 
 /** The maximum length of a CNAME chain within the served zones. */
@@ -62,7 +64,7 @@ const MAX_VARIANTS_PER_RESULT = 32;
 
 /**
  * Caches rendered records for the lifetime of their lookup result. Results are keyed by identity: lookups
- * return the same object until the data changes.
+ * return the same object until the data changes. The versions of a large service share their records.
  */
 export class RenderedCache {
   readonly #nodes = new WeakMap<Node, Map<number, Sections>>();
@@ -79,10 +81,11 @@ export class RenderedCache {
   }
 
   /** @param form a cache key covering every input other than the result */
-  sampler(result: object, form: string, render: () => InstanceSampler): InstanceSampler {
+  sampler(entries: readonly InstanceSummary[], form: string, render: () => InstanceSampler): InstanceSampler {
+    const result = lineageOf(entries) ?? entries;
     const forms = this.#samplers.get(result) ?? new Map<string, InstanceSampler>();
     const cached = forms.get(form);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined) return cached.update(entries);
     const sampler = render();
     if (forms.size >= MAX_VARIANTS_PER_RESULT) forms.clear();
     forms.set(form, sampler);

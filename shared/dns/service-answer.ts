@@ -1,27 +1,23 @@
 /** Answers service and prepared-query lookups with address, SRV and CNAME records. */
 
 import { chain, chainAll, type MaybePromise } from '../async/maybe-promise.ts';
+import type { InstanceSummary } from '../catalog/instance-lists.ts';
 import type { Random } from '../env.ts';
 import { DurationSyntaxError, parseDurationMs } from '../formats/durations.ts';
 import { plainAddress } from '../formats/ip.ts';
-import type { HealthEntry } from '../model/catalog.ts';
 import { serviceTtlSeconds, ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
-import { nearbyInstances } from './locality.ts';
+import { type Admit, InstanceSampler } from './instance-sampler.ts';
 import type { PreparedQueryAnswer, ServiceLookup } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { Name } from './name.ts';
 import { inZone } from './queried-zone.ts';
+import { selectionOf } from './record-selection.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_CNAME, TYPE_SRV, TYPE_TXT } from './record-types.ts';
 import { cnameRecord } from './records.ts';
 import { type ResolverContext, soaOf, type ZoneQuestion } from './resolver-context.ts';
 import { answered, nameError, noData, type Sections } from './sections.ts';
-import {
-  type HostInstance,
-  type Instance,
-  type InstanceSampler,
-  renderInstances,
-} from './service-instances.ts';
+import type { Instance } from './service-instances.ts';
 import { maxSendableAnswers } from './trimming.ts';
 
 /** The maximum number of records per resolved host name without EDNS. */
@@ -42,24 +38,26 @@ export function answerService(
   return chain(context.lookups.service(lookup), (entries) => {
     if (entries.length === 0) return nameError(soaOf(context));
     const ttl = serviceTtlSeconds(config, lookup.service);
-    const form = `service ${typeForm(question.type)} ${ttl} ${lookup.datacenter} ${port}`;
-    const sampler = context.rendered.sampler(entries, form, () => {
-      const healthy = entries.filter((entry) => isHealthy(entry, config.onlyPassing));
-      const matching = port === undefined ? healthy : healthy.flatMap((entry) => atPort(entry, port));
-      return renderSampler(context, question.type, matching, lookup.datacenter, ttl);
-    });
+    const name = ownName(context, question);
+    const form = `${typeForm(question.type)} ${ttl} ${lookup.datacenter} ${port} ${name}`;
+    const sampler = context.rendered.sampler(entries, form, () =>
+      newSampler(context, question.type, name, entries, lookup.datacenter, ttl, (entry) => {
+        if (!isHealthy(entry, config.onlyPassing)) return undefined;
+        return port === undefined ? entry : atPort(entry, port);
+      }),
+    );
     return answerFromSampler(context, question, sampler, ttl, context.env.random);
   });
 }
 
-/** Returns the instance with the named port as its port, or [] if it has no such port. */
-function atPort(entry: HealthEntry, name: string): HealthEntry[] {
+/** Returns the instance with the named port as its port, or undefined if it has no such port. */
+function atPort(entry: InstanceSummary, name: string): InstanceSummary | undefined {
   const port = entry.Service.Ports?.find((each) => each.Name.toLowerCase() === name);
-  if (port === undefined) return [];
+  if (port === undefined) return undefined;
   const { wan, ...tagged } = entry.Service.TaggedAddresses ?? {};
   // WAN port translation applies only to the default port.
   const TaggedAddresses = wan === undefined ? tagged : { ...tagged, wan: { ...wan, Port: 0 } };
-  return [{ ...entry, Service: { ...entry.Service, TaggedAddresses, Port: port.Port } }];
+  return { ...entry, Service: { ...entry.Service, TaggedAddresses, Port: port.Port } };
 }
 
 /** Preserves the result's order. The prepared query has already filtered by health. */
@@ -70,13 +68,12 @@ export function answerPreparedQuery(
   datacenter: string,
 ): MaybePromise<Sections> {
   const client = plainAddress(question.clientAddress);
-  return chain(context.lookups.preparedQuery(query, datacenter, client), (answer) => {
+  const selection = selectionOf(question.type, answerCount(context, question), context.config);
+  return chain(context.lookups.preparedQuery(query, datacenter, client, selection), (answer) => {
     if (answer === undefined) return nameError(soaOf(context));
     const ttl = queryTtl(context, answer);
-    const form = `query ${typeForm(question.type)} ${ttl} ${answer.datacenter}`;
-    const sampler = context.rendered.sampler(answer.nodes, form, () =>
-      renderSampler(context, question.type, answer.nodes, answer.datacenter, ttl),
-    );
+    const name = ownName(context, question);
+    const sampler = newSampler(context, question.type, name, answer.nodes, answer.datacenter, ttl);
     return answerFromSampler(context, question, sampler, ttl, undefined);
   });
 }
@@ -87,20 +84,16 @@ function typeForm(type: number): number {
   return hasMeaning ? type : 0;
 }
 
-/** Renders the nearest group of instances that has records of the queried type. */
-function renderSampler(
+function newSampler(
   { config, zone }: ResolverContext,
   type: number,
-  entries: readonly HealthEntry[],
+  ownName: string,
+  entries: readonly InstanceSummary[],
   datacenter: string,
   ttl: number,
+  admit?: Admit,
 ): InstanceSampler {
-  const rendering = { type, datacenter, ttl, config, zone };
-  for (const nearby of nearbyInstances(entries, config)) {
-    const sampler = renderInstances(nearby, rendering);
-    if (sampler.distinct > 0) return sampler;
-  }
-  return renderInstances(entries, rendering);
+  return new InstanceSampler(entries, { type, datacenter, ttl, config, zone, ownName }, admit);
 }
 
 function queryTtl({ config, log }: ResolverContext, answer: PreparedQueryAnswer): number {
@@ -122,44 +115,44 @@ function answerFromSampler(
   ttl: number,
   random: Random | undefined,
 ): MaybePromise<Sections> {
-  if (sampler.given === 0) return nameError(soaOf(context));
-  if (question.type === TYPE_SRV) return srvSections(context, question, sampler, ttl, random);
-  if (sampler.hosts > 0) return mixedSections(context, question, sampler, ttl, random);
-  const limit = context.config.aRecordLimit;
-  const total = limit > 0 ? Math.min(limit, sampler.distinct) : sampler.distinct;
-  if (total === 0) return noData(soaOf(context));
+  const { limits, type } = question;
+  const isSrv = type === TYPE_SRV;
+  // Consul measures an answer that is limited by count in another way, so its size must not shorten the draw.
+  const maxBytes = limits.maxAnswers === undefined ? limits.maxBytes : Number.POSITIVE_INFINITY;
+  const sample = sampler.draw(answerCount(context, question), maxBytes, random);
+  if (sample === undefined)
+    return sampler.hasInstances() ? noData(soaOf(context)) : nameError(soaOf(context));
+  const { instances, hasMore } = sample;
+  const [first] = instances;
+  // The limit on address records is no truncation.
+  const isCut =
+    hasMore && (isSrv || instances.length === 0 || instances.length !== context.config.aRecordLimit);
+  const total = instances.length + Number(isCut);
+  if (isSrv) return srvSections(context, question, instances, total, ttl);
+  if (first?.kind === 'host') return aliasSections(context, question, first.host, ttl);
   const answers: ResourceRecord[] = [];
-  for (const instance of sampler.draw(maxSendableAnswers(question.limits, total, false), random))
-    if (instance.answer !== undefined) answers.push(instance.answer);
-  return { ...answered(answers), trim: { total, isSrv: false } };
+  for (const { answer } of instances) if (answer !== undefined) answers.push(answer);
+  return { ...answered(answers), trim: { total, isSrv } };
 }
 
-/** IP addresses take precedence over host names. If there are only host names, one is chosen and resolved. */
-function mixedSections(
+/** An upper bound on the instances in the answer. */
+function answerCount({ config }: ResolverContext, { limits, type }: ZoneQuestion): number {
+  const isLimited = type !== TYPE_SRV && config.aRecordLimit > 0;
+  return maxSendableAnswers(
+    limits,
+    isLimited ? config.aRecordLimit : Number.POSITIVE_INFINITY,
+    type === TYPE_SRV,
+  );
+}
+
+function aliasSections(
   context: ResolverContext,
   question: ZoneQuestion,
-  sampler: InstanceSampler,
+  host: Name,
   ttl: number,
-  random: Random | undefined,
 ): MaybePromise<Sections> {
-  const limit = context.config.aRecordLimit > 0 ? context.config.aRecordLimit : Number.POSITIVE_INFINITY;
-  const answers: ResourceRecord[] = [];
-  const seen = new Set<number>();
-  const queriedName = ownName(context, question);
-  let firstHost: HostInstance | undefined;
-  for (const drawn of sampler.all(random)) {
-    const instance = effectiveInstance(drawn, queriedName);
-    if (instance === undefined || seen.has(instance.id)) continue;
-    seen.add(instance.id);
-    if (instance.kind === 'host') firstHost ??= instance;
-    else answers.push(instance.answer);
-    if (answers.length >= limit) break;
-  }
-  if (answers.length > 0) return { ...answered(answers), trim: { total: answers.length, isSrv: false } };
-  if (firstHost === undefined) return noData(soaOf(context));
-  const cname = cnameRecord(undefined, ttl, firstHost.host);
-  return chain(resolveHostRecords(context, question, firstHost.host, ttl), (resolved) => {
-    const records = [cname, ...resolved];
+  return chain(resolveHostRecords(context, question, host, ttl), (resolved) => {
+    const records = [cnameRecord(undefined, ttl, host), ...resolved];
     return { ...answered(records), trim: { total: records.length, isSrv: false } };
   });
 }
@@ -167,19 +160,11 @@ function mixedSections(
 function srvSections(
   context: ResolverContext,
   question: ZoneQuestion,
-  sampler: InstanceSampler,
+  drawn: readonly Instance[],
+  total: number,
   ttl: number,
-  random: Random | undefined,
 ): MaybePromise<Sections> {
-  const count = maxSendableAnswers(question.limits, sampler.distinct, true);
-  const queriedName = ownName(context, question);
-  const drawn = sampler
-    .draw(count, random)
-    .map((instance) => effectiveInstance(instance, queriedName))
-    .filter((instance) => instance !== undefined);
-  const total = count < sampler.distinct ? sampler.distinct : drawn.length;
-  if (total === 0) return noData(soaOf(context));
-  const resolvedHosts = sampler.hosts === 0 ? new Map() : resolveHosts(context, question, drawn, ttl);
+  const resolvedHosts = resolveHosts(context, question, drawn, ttl);
   return chain(resolvedHosts, (resolved: ReadonlyMap<string, readonly ResourceRecord[]>) => {
     const answers: ResourceRecord[] = [];
     const additional: ResourceRecord[] = [];
@@ -195,12 +180,6 @@ function srvSections(
 /** The queried name, moved to the primary zone in which answers are rendered. */
 function ownName({ zone }: ResolverContext, { name, apex }: ZoneQuestion): string {
   return (apex === undefined ? name : inZone(name, apex, zone.apex)).folded;
-}
-
-/** If a service's address is the queried name itself, use its node's address to avoid a CNAME loop. */
-function effectiveInstance(instance: Instance, queriedName: string): Instance | undefined {
-  if (instance.kind === 'address' || !instance.mayBeOwnName) return instance;
-  return instance.host.folded === queriedName ? instance.ownNode : instance;
 }
 
 /** Resolves the instances' host names. The result is keyed by case-folded name. */

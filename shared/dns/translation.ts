@@ -1,18 +1,18 @@
 /** Address translation: selects among the tagged addresses of a node or service. */
 
-import type { Node, Service } from '../model/catalog.ts';
+import type { NodeSummary, ServiceSummary } from '../catalog/instance-lists.ts';
 import type { DnsConfig } from './config.ts';
 import { TYPE_A, TYPE_AAAA } from './record-types.ts';
 
 /** Returns '' if the node has no address. The caller must check the address family against the query type. */
-export function nodeAddress(node: Node, type: number, config: DnsConfig): string {
+export function nodeAddress(node: NodeSummary, type: number, config: DnsConfig): string {
   const tagged = (key: string) => node.TaggedAddresses?.[key];
   return choose(type, node.Address, tagged, usesWan(config, node.Datacenter));
 }
 
 /** @param datacenter the service's datacenter */
 export function serviceAddress(
-  service: Service,
+  service: ServiceSummary,
   datacenter: string,
   type: number,
   config: DnsConfig,
@@ -22,7 +22,7 @@ export function serviceAddress(
 }
 
 /** May be out of range, as stored. */
-export function servicePort(service: Service, datacenter: string, config: DnsConfig): number {
+export function servicePort(service: ServiceSummary, datacenter: string, config: DnsConfig): number {
   const wanPort = usesWan(config, datacenter) ? (service.TaggedAddresses?.wan?.Port ?? 0) : 0;
   return wanPort !== 0 ? wanPort : (service.Port ?? 0);
 }

@@ -1,8 +1,8 @@
 /** Answers SOA, NS, `.addr.` and reverse queries. */
 
 import { catchMaybe, chain, chainAll, type MaybePromise } from '../async/maybe-promise.ts';
+import type { InstanceSummary } from '../catalog/instance-lists.ts';
 import { shuffle } from '../env.ts';
-import type { HealthEntry } from '../model/catalog.ts';
 import { bytesOfHex } from './addresses.ts';
 import { ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
@@ -116,7 +116,10 @@ function nameServers(context: ResolverContext): MaybePromise<NameServers> {
   );
 }
 
-function chooseServers(context: ResolverContext, entries: readonly HealthEntry[]): MaybePromise<NameServers> {
+function chooseServers(
+  context: ResolverContext,
+  entries: readonly InstanceSummary[],
+): MaybePromise<NameServers> {
   const { config, zone, env, log } = context;
   const healthy = entries.filter((entry) => isHealthy(entry, config.onlyPassing));
   if (healthy.length === 0) log.warn('no servers found');
@@ -136,7 +139,7 @@ function chooseServers(context: ResolverContext, entries: readonly HealthEntry[]
 }
 
 /** Lower case; undefined when the node's name has characters that DNS names should not have. */
-function serverName({ zone, log }: ResolverContext, { Node: node }: HealthEntry): Name | undefined {
+function serverName({ zone, log }: ResolverContext, { Node: node }: InstanceSummary): Name | undefined {
   const name = PLAIN_NAME.test(node.Node)
     ? nameFromText(`${node.Node}.node.${node.Datacenter}.${zone.text === '.' ? '' : zone.text}`.toLowerCase())
     : undefined;

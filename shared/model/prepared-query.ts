@@ -96,6 +96,15 @@ export const QueryExplanation = struct(
 );
 export type QueryExplanation = Static<typeof QueryExplanation>;
 
+export const RecordSelection = struct('What a DNS answer needs of the result of a prepared query.', {
+  type: int('The type of the queried records.'),
+  count: int('The most instances that the answer can hold.'),
+  region: text("The resolver's region, if it prefers nearby instances."),
+  zone: text('Its availability zone, likewise.'),
+  wanFrom: text('Its datacenter, if it uses the WAN addresses of others.'),
+});
+export type RecordSelection = Static<typeof RecordSelection>;
+
 /** The result of executing a query in one datacenter, before sorting and failover. */
 export interface QueryMatches {
   /** With templates filled in. */

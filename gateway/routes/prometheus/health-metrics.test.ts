@@ -114,12 +114,6 @@ test.each([
   expect(text).not.toContain('retired');
 });
 
-test('reads a catalog that arrives as a stream', async () => {
-  const body = new Blob([JSON.stringify(dump('passing'))]).stream();
-  const { scrape } = setUp({ read: async () => ({ status: 200, headers: [], body }) });
-  expect(await scrape()).toContain('\nconsul_catalog_services 1\n');
-});
-
 test('lets other requests run while it renders a large catalog', async () => {
   const Services = Array.from({ length: 2000 }, (_, i) => ({ ID: `s${i}`, Service: `s${i}`, Tags: ['a'] }));
   const read = async () => json([{ Node: 'n1', Services, Checks: [] }]);

@@ -4,19 +4,20 @@
  */
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
+import type { CheckSummary, InstanceSummary } from '../../../shared/catalog/instance-lists.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { concatChunks } from '../../../shared/http/body.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { lacks } from '../../../shared/model/api/support.ts';
-import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
-import type { NodeInfo } from '../../../shared/model/ui.ts';
 import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
+import type { NodeHealth } from '../../cache/large-lists.ts';
 import { readByName } from '../../cache/read-by-name.ts';
 import { type BufferedResponse, type HeaderList, headerOf, jsonOf } from '../../http/message.ts';
 import { AGENT_PARTS, callerHeaders, parametersOf } from '../../http/scope.ts';
 import { withoutQuery } from '../../http/target.ts';
+import { textStream } from '../../http/text-stream.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import { type Dispatch, internalRead } from '../../upstream/request.ts';
 import {
@@ -25,6 +26,7 @@ import {
   catalogSeries,
   clusterSeries,
   type Instance,
+  ITEMS_PER_CHUNK,
   retirementSeries,
   type SeriesOptions,
 } from './health-series.ts';
@@ -51,6 +53,8 @@ export interface HealthMetricsOptions {
 }
 
 type Read = (target: string) => Promise<BufferedResponse>;
+/** Yields no text, only so that other work may run. */
+type Gathering = Generator<'', CatalogHealth, undefined>;
 
 /** Combinations of `meta` and `summary` whose text is kept for one state of the catalog. */
 const MAX_RENDERINGS = 4;
@@ -71,10 +75,11 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
 
   return catalogRoute(options.read, async (parameters, readAny, select, credentials) => {
     const selection = parseSelection(parameters);
-    let isStale = false;
+    let [isStale, isLarge] = [false, false];
     const read: Read = async (target) => {
       const response = await readAny(target);
       isStale ||= headerOf(response.headers, 'x-proconsul-stale') !== undefined;
+      isLarge ||= response.list !== undefined;
       return response;
     };
     const path = selection.isEverything ? CATALOG_DUMP_PATH : '/v1/catalog/nodes';
@@ -84,12 +89,12 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
       metaKeys: parameters.getAll('meta'),
       isSummary: isSet(parameters, 'summary'),
     };
-    const series = selection.isEverything
-      ? await renderDump(nodes, format)
-      : await encodeInSlices(
-          catalogSeries(await readSelection(nodes, selection, read, select, concurrency), format),
-          clock,
-        );
+    const chunks = seriesOf(
+      selection.isEverything
+        ? healthOfDump(nodes)
+        : await readSelection(nodes, selection, read, select, concurrency),
+      format,
+    );
 
     const peerCount = isStale ? undefined : await countPeers(selection, credentials);
     // The gateway polls only its own datacenter.
@@ -100,27 +105,43 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const isUp = peerCount !== undefined;
     const retirements =
       isUp && hasLeader && !lacks(poller.backend(), OPERATIONS.internalUiRetirements.origin)
-        ? await readRetirements(selection, credentials, selection.isEverything ? nodes.body : undefined)
+        ? await readRetirements(
+            selection,
+            credentials,
+            selection.isEverything ? (nodes.list?.items ?? nodes.body) : undefined,
+          )
         : [];
-    const head = encoder.encode(
-      clusterSeries({ isUp, hasLeader, peerCount }) + retirementSeries(retirements),
-    );
-    const body = concatChunks([head, series], head.length + series.length);
-    return { status: 200, headers: ['Content-Type', CONTENT_TYPE], body };
+    const head = clusterSeries({ isUp, hasLeader, peerCount }) + retirementSeries(retirements);
+    const headers = ['Content-Type', CONTENT_TYPE];
+    if (isLarge) return { status: 200, headers, body: textStream(prefixed(head, chunks), clock) };
+    const first = encoder.encode(head);
+    const series = await (selection.isEverything
+      ? renderDump(nodes, format, chunks)
+      : encodeInSlices(chunks, clock));
+    return { status: 200, headers, body: concatChunks([first, series], first.length + series.length) };
   });
 }
 
 /** Caches the text for as long as a view retains the body. */
-function dumpRenderer(clock: Clock): (dump: BufferedResponse, format: SeriesOptions) => Promise<Uint8Array> {
+function dumpRenderer(clock: Clock) {
   const rendered = new WeakMap<Uint8Array, Map<string, Promise<Uint8Array>>>();
-  return (dump, format) => {
+  return (dump: BufferedResponse, format: SeriesOptions, chunks: Chunks): Promise<Uint8Array> => {
     const cached = rendered.get(dump.body) ?? new Map<string, Promise<Uint8Array>>();
     rendered.set(dump.body, cached);
     const key = JSON.stringify(format);
-    const text = cached.get(key) ?? encodeInSlices(catalogSeries(healthOfDump(dump), format), clock);
+    const text = cached.get(key) ?? encodeInSlices(chunks, clock);
     if (cached.size < MAX_RENDERINGS) cached.set(key, text);
     return text;
   };
+}
+
+function* seriesOf(gathering: Gathering, format: SeriesOptions): Chunks {
+  yield* catalogSeries(yield* gathering, format);
+}
+
+function* prefixed(head: string, chunks: Chunks): Chunks {
+  yield head;
+  yield* chunks;
 }
 
 /** Pauses between slices, so that other requests do not wait for a large catalog. */
@@ -139,16 +160,18 @@ async function encodeInSlices(chunks: Chunks, clock: Clock): Promise<Uint8Array>
   return concatChunks(encoded, size);
 }
 
-function healthOfDump(dump: BufferedResponse): CatalogHealth {
+function* healthOfDump(dump: BufferedResponse): Gathering {
   // Consul appends the nodes that it has imported from peered clusters.
-  const nodes = nodesOf<NodeInfo & { readonly PeerName?: string }>(dump).filter(({ PeerName }) => !PeerName);
-  const instances = nodes.flatMap(({ Node: node, Services, Checks }) => {
+  const nodes = nodesOf<NodeHealth>(dump).filter(({ PeerName }) => !PeerName);
+  const instances: Instance[] = [];
+  for (const [at, { Node: node, Services, Checks }] of nodes.entries()) {
     const checksOf = Map.groupBy(Checks, ({ ServiceID }) => ServiceID.toLowerCase());
-    return Services.map((service): Instance => {
+    for (const service of Services) {
       const checks = [...(checksOf.get('') ?? []), ...(checksOf.get(service.ID.toLowerCase()) ?? [])];
-      return { node, service, Checks: checks };
-    });
-  });
+      instances.push({ node, service, Checks: checks });
+    }
+    if (at % ITEMS_PER_CHUNK === 0) yield '';
+  }
   return { instances, checks: nodes.flatMap(({ Checks }) => Checks), nodeCount: nodes.length };
 }
 
@@ -158,13 +181,13 @@ async function readSelection(
   read: Read,
   select: SelectServices,
   concurrency: number,
-): Promise<CatalogHealth> {
+): Promise<Gathering> {
   const nodeCount = nodesOf(nodes).length;
   const lists = await inParallel(await select(selection, read), concurrency, async (name) => {
     const response = await readByName(name, (segment) =>
       read(`/v1/health/service/${segment}?${selection.instanceQuery}`),
     );
-    if (response !== undefined) return listOf<HealthEntry>(expectOk(response));
+    if (response !== undefined) return listOf<InstanceSummary>(expectOk(response));
     const quoted = JSON.stringify(name.slice(0, 256));
     throw new ConsulError(
       'bad-request',
@@ -172,12 +195,17 @@ async function readSelection(
       `The service ${quoted} cannot be selected: its name is not valid in a URL path.`,
     );
   });
+  return healthOfLists(lists, nodeCount);
+}
+
+function* healthOfLists(lists: readonly (readonly InstanceSummary[])[], nodeCount: number): Gathering {
   // Services share nodes, and names that differ only in case select the same instances.
   const instances = new Map<string, Instance>();
-  const checks = new Map<string, HealthCheck>();
-  for (const { Node, Service: service, Checks } of lists.flat()) {
+  const checks = new Map<string, CheckSummary>();
+  for (const [at, { Node, Service: service, Checks }] of lists.flat().entries()) {
     instances.set(JSON.stringify([Node.Node, service.ID]), { node: Node.Node, service, Checks });
     for (const check of Checks) checks.set(JSON.stringify([Node.Node, check.CheckID]), check);
+    if (at % ITEMS_PER_CHUNK === 0) yield '';
   }
   return { instances: [...instances.values()], checks: [...checks.values()], nodeCount };
 }
@@ -195,7 +223,7 @@ function nodesOf<T>(response: BufferedResponse): readonly T[] {
 
 /** Agents are trusted to follow the API schema, so only the top-level array is checked. */
 function listOf<T>(response: BufferedResponse): readonly T[] {
-  const parsed = jsonOf(response);
+  const parsed: unknown = response.list?.items ?? jsonOf(response);
   if (Array.isArray(parsed)) return parsed;
   throw new ConsulError('internal', 502, "The agent's response is not a JSON array.");
 }

@@ -1,6 +1,7 @@
 /** Renders the health of a catalog in the Prometheus text format, under the names of consul_exporter. */
 
-import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
+import type { CheckSummary } from '../../../shared/catalog/instance-lists.ts';
+import type { Service } from '../../../shared/model/catalog.ts';
 import {
   type AgentProduct,
   countStates,
@@ -14,13 +15,13 @@ export interface Instance {
   readonly node: string;
   readonly service: Pick<Service, 'ID' | 'Service' | 'Tags' | 'Meta'>;
   /** Its own checks and those of its node. */
-  readonly Checks: readonly HealthCheck[];
+  readonly Checks: readonly CheckSummary[];
 }
 
 /** Invariant: no instance or check occurs twice, because Prometheus rejects duplicate series. */
 export interface CatalogHealth {
   readonly instances: readonly Instance[];
-  readonly checks: readonly HealthCheck[];
+  readonly checks: readonly CheckSummary[];
   /** The number of nodes in the catalog, selected or not. */
   readonly nodeCount: number;
 }
@@ -67,7 +68,7 @@ const CHECK_STATUSES = ['passing', 'warning', 'critical', 'maintenance'];
 /** Text in pieces, between which other work may run. */
 export type Chunks = Generator<string, void, undefined>;
 
-const ITEMS_PER_CHUNK = 128;
+export const ITEMS_PER_CHUNK = 128;
 
 export function clusterSeries({ isUp, hasLeader, peerCount }: ClusterHealth): string {
   return [
@@ -131,7 +132,7 @@ function* instanceSeries(instances: readonly Instance[], metaKeys: readonly stri
   );
 }
 
-function* checkSeries(checks: readonly HealthCheck[]): Chunks {
+function* checkSeries(checks: readonly CheckSummary[]): Chunks {
   const ofServices = checks.filter(({ ServiceID }) => ServiceID !== '');
   const ofNodes = checks.filter(({ ServiceID }) => ServiceID === '');
   yield* gauge('consul_health_service_status', ofServices, statusSamples);
@@ -141,12 +142,12 @@ function* checkSeries(checks: readonly HealthCheck[]): Chunks {
   ]);
 }
 
-function statusSamples(check: HealthCheck): Sample[] {
+function statusSamples(check: CheckSummary): Sample[] {
   const labels = `${label('check', check.CheckID)},${ownerLabels(check)}`;
   return CHECK_STATUSES.map((status) => [`{${labels},status="${status}"}`, check.Status === status]);
 }
 
-function ownerLabels({ Node, ServiceID, ServiceName }: HealthCheck): string {
+function ownerLabels({ Node, ServiceID, ServiceName }: CheckSummary): string {
   const node = label('node', Node);
   if (ServiceID === '') return node;
   return `${node},${label('service_id', ServiceID)},${label('service_name', ServiceName)}`;

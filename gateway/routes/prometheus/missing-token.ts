@@ -5,7 +5,7 @@ import { textHash } from '../../../shared/collections/text-hash.ts';
 import { type Clock, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { headerOf, jsonOf, type UpstreamResponse } from '../../http/message.ts';
+import { type BufferedResponse, headerOf, jsonOf } from '../../http/message.ts';
 import type { ScrapeRead, Selection } from './selection.ts';
 
 /**
@@ -63,8 +63,8 @@ async function seesNoNode({ datacenterQuery }: Selection, read: ScrapeRead, cloc
   return isEmpty;
 }
 
-function isCurrentAndEmpty(response: UpstreamResponse): boolean {
+function isCurrentAndEmpty(response: BufferedResponse): boolean {
   if (response.status !== 200 || headerOf(response.headers, 'x-proconsul-stale') !== undefined) return false;
-  const nodes = jsonOf(response);
+  const nodes = response.list?.items ?? jsonOf(response);
   return Array.isArray(nodes) && nodes.length === 0;
 }

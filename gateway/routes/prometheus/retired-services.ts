@@ -11,15 +11,15 @@ const TIMEOUT_MS = 1000;
 /** An empty list rarely changes without the catalog, as when gossip forgets an agent that has left. */
 const EMPTY_TTL_MS = 60_000;
 
-/** @param dump the body of the whole catalog, if the scrape has read it */
+/** @param dump identifies the version of the whole catalog, if the scrape has read it */
 type ReadRetirements = (
   selection: Selection,
   credentials: HeaderList,
-  dump: Uint8Array | undefined,
+  dump: object | undefined,
 ) => Promise<readonly Retirement[]>;
 
 export function retirementReader(live: Dispatch, clock: Clock): ReadRetirements {
-  const emptyUntilMs = new WeakMap<Uint8Array, number>();
+  const emptyUntilMs = new WeakMap<object, number>();
   return async ({ datacenterQuery, services }, credentials, dump) => {
     if (dump !== undefined && clock.monotonicMs() < (emptyUntilMs.get(dump) ?? 0)) return [];
     const request = internalRead(

@@ -2,7 +2,6 @@
 
 import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
-import { buffered } from '../../http/buffering.ts';
 import {
   type BufferedResponse,
   type HeaderList,
@@ -22,8 +21,8 @@ import {
 } from '../../http/scope.ts';
 import { splitTarget, withoutQuery } from '../../http/target.ts';
 
-/** Reads from a view that stays open while scrapes continue, falling back to an agent. */
-export type ReadFromView = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
+/** Reads from a view that stays open while scrapes continue, falling back to an agent. A large list arrives parsed. */
+export type ReadFromView = (target: string, headers: HeaderList, idleMs: number) => Promise<BufferedResponse>;
 
 export type PrometheusRoute = (request: {
   readonly method: string;
@@ -77,7 +76,7 @@ export function catalogRoute(
       // Prometheus repeats a scrape that timed out. Unfinished ones would pile up and slow down the next.
       gone?.isCancelled
         ? Promise.reject(new ConsulError('shutting-down', 503, 'The client disconnected.'))
-        : readFromView(path, credentials, IDLE_MS).then((response) => buffered(response, path));
+        : readFromView(path, credentials, IDLE_MS);
     const select: SelectServices = async (selection, readList) => {
       const services = await selectedServices(selection, readList);
       onSelected?.(services, selection.datacenter);

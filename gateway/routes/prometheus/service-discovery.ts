@@ -4,14 +4,16 @@
  */
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
+import type { InstanceSummary } from '../../../shared/catalog/instance-lists.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
+import { type Clock, realEnv } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
 import { type Logger, silentLogger } from '../../../shared/log.ts';
-import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { readByName } from '../../cache/read-by-name.ts';
 import { tokenOf } from '../../http/caller.ts';
 import { parseJson } from '../../http/message.ts';
+import { arrayPieces, joinedPieces, textStream } from '../../http/text-stream.ts';
 import type { CheckAnonymous } from './missing-token.ts';
 import {
   CONCURRENCY,
@@ -23,7 +25,7 @@ import {
   type ScrapeRead,
   type Selection,
 } from './selection.ts';
-import { targetsOf } from './targets.ts';
+import { portOf, targetsOf } from './targets.ts';
 
 interface TargetSelection extends Selection {
   /** The name of the port to scrape, in lower case; '' for the default port. */
@@ -37,16 +39,18 @@ export function createServiceDiscovery(
   logger: Logger = silentLogger,
   concurrency = CONCURRENCY,
   checkAnonymous?: CheckAnonymous,
+  clock: Clock = realEnv.clock,
 ): PrometheusRoute {
   const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
   /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
 
+  /** @returns the targets of a large service in pieces, which are rendered while the response is sent */
   const targetsText = async (
     service: string,
     selection: TargetSelection,
     read: ScrapeRead,
-  ): Promise<string> => {
+  ): Promise<string | Iterable<string>> => {
     const response = await readByName(service, (segment) =>
       read(`/v1/health/service/${segment}?${selection.instanceQuery}`),
     );
@@ -59,12 +63,20 @@ export function createServiceDiscovery(
       logged.set(name, true);
       return '';
     }
-    const { body } = expectOk(response);
+    const { body, list } = expectOk(response);
+    if (list !== undefined) {
+      // The path fixes the type of the items.
+      const entries = list.items as readonly InstanceSummary[];
+      const hasPort = ({ Service }: InstanceSummary) => portOf(Service, selection.port) !== undefined;
+      return entries.some(hasPort)
+        ? joinedPieces(entries, (some) => renderTargets(service, some, selection))
+        : '';
+    }
     const cached = rendered.get(body) ?? new Map<string, string>();
     rendered.set(body, cached);
     const { datacenter, hasMetaLabels, port, separator } = selection;
     const key = JSON.stringify([service, datacenter, hasMetaLabels, port, separator]);
-    const found = cached.get(key) ?? renderTargets(service, body, selection);
+    const found = cached.get(key) ?? renderTargets(service, entriesOf(body), selection);
     if (cached.size < 16) cached.set(key, found);
     return found;
   };
@@ -76,8 +88,11 @@ export function createServiceDiscovery(
     const targets = texts.filter((text) => text !== '');
     if (!parameters.get('token') && tokenOf('', credentials) === '')
       await checkAnonymous?.(selection, targets.length > 0, read);
-    const body = new TextEncoder().encode(`[${targets.join(',')}]`);
-    return { status: 200, headers: ['Content-Type', 'application/json'], body };
+    const head = { status: 200, headers: ['Content-Type', 'application/json'] };
+    if (targets.every((text) => typeof text === 'string'))
+      return { ...head, body: new TextEncoder().encode(`[${targets.join(',')}]`) };
+    const parts = targets.map((text) => (typeof text === 'string' ? [text] : text));
+    return { ...head, body: textStream(arrayPieces(parts), clock) };
   });
 }
 
@@ -88,11 +103,18 @@ function portName(parameters: URLSearchParams): string {
   return name.toLowerCase();
 }
 
-function renderTargets(service: string, body: Uint8Array, selection: TargetSelection): string {
-  const { datacenter, separator, hasMetaLabels, port } = selection;
+/** Agents are trusted to follow the API schema, so only the top-level array is checked. */
+function entriesOf(body: Uint8Array): readonly InstanceSummary[] {
   const parsed = parseJson(new TextDecoder().decode(body));
-  // Agents are trusted to follow the API schema, so only the top-level array is checked.
-  const entries = Array.isArray(parsed) ? (parsed as readonly HealthEntry[]) : [];
+  return Array.isArray(parsed) ? parsed : [];
+}
+
+function renderTargets(
+  service: string,
+  entries: readonly InstanceSummary[],
+  selection: TargetSelection,
+): string {
+  const { datacenter, separator, hasMetaLabels, port } = selection;
   return renderJson(targetsOf(service, entries, datacenter, separator, hasMetaLabels, port), false).slice(
     1,
     -1,

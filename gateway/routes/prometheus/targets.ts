@@ -1,7 +1,7 @@
 /** Converts service instances to Prometheus targets with the labels of `consul_sd_configs`. */
 
+import type { InstanceSummary } from '../../../shared/catalog/instance-lists.ts';
 import { discoveredName, originalTarget, targetText } from '../../../shared/instances/prometheus-target.ts';
-import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 
 /** One element of an `http_sd_configs` response. */
@@ -22,7 +22,7 @@ const PREFIX = '__meta_consul_';
  */
 export function targetsOf(
   service: string,
-  entries: readonly HealthEntry[],
+  entries: readonly InstanceSummary[],
   datacenter: string,
   separator: string,
   hasMetaLabels = false,
@@ -30,10 +30,7 @@ export function targetsOf(
 ): TargetGroup[] {
   return entries.flatMap((entry): TargetGroup | [] => {
     const { Node: node, Service: instance } = entry;
-    const port =
-      portName === ''
-        ? (instance.Port ?? 0)
-        : instance.Ports?.find(({ Name }) => Name.toLowerCase() === portName)?.Port;
+    const port = portOf(instance, portName);
     if (port === undefined) return [];
     const labels: Record<string, string> = {
       [`${PREFIX}address`]: node.Address,
@@ -57,8 +54,13 @@ export function targetsOf(
   });
 }
 
+/** @param name in lower case; '' for the default port */
+export function portOf({ Port, Ports }: InstanceSummary['Service'], name: string): number | undefined {
+  return name === '' ? (Port ?? 0) : Ports?.find(({ Name }) => Name.toLowerCase() === name)?.Port;
+}
+
 /** Returns `maintenance` if it applies, otherwise the worst check status. */
-function aggregatedStatus({ Checks: checks }: HealthEntry): string {
+function aggregatedStatus({ Checks: checks }: InstanceSummary): string {
   if (checks.some(isMaintenanceCheck)) return 'maintenance';
   const statuses = checks.map(({ Status }) => Status);
   return ['critical', 'warning'].find((status) => statuses.some((each) => each === status)) ?? 'passing';

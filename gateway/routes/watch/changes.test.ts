@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { ListMemory } from '../../http/list-memory.ts';
 import { isBuffered, type UpstreamResponse } from '../../http/message.ts';
 import { fakeRead } from '../../testing/fake-read.ts';
 import { createChanges } from './changes.ts';
@@ -49,6 +50,7 @@ function setUp(body: string, limits: { maxFeeds?: number; maxBytes?: number } = 
   const read = fakeRead({ index: 10, body });
   const epoch = { startMs: Number.NEGATIVE_INFINITY };
   const changes = createChanges({
+    memory: new ListMemory(2 ** 29),
     tokens: { since: () => epoch.startMs },
     dispatch: read.dispatch,
     maxFeeds: limits.maxFeeds ?? 10,
@@ -306,6 +308,7 @@ test('a lagging server does not take a stream back when new permissions require 
   ] as const;
   const targets: string[] = [];
   const changes = createChanges({
+    memory: new ListMemory(2 ** 29),
     dispatch: async ({ target }) => {
       const [index, body] = responses[targets.push(target) - 1] ?? (await new Promise<never>(() => {}));
       await sleep(env.clock, 100);
@@ -340,6 +343,7 @@ describe('a change that the agent does not announce', () => {
     const env = simulatedEnv(1);
     const instances = [instance('a')];
     const changes = createChanges({
+      memory: new ListMemory(2 ** 29),
       tokens: { since: () => 0 },
       dispatch: async ({ kind: { blocking } }) => {
         const Since = Number(blocking?.seen ?? 0);

@@ -7,6 +7,7 @@ import { PREFETCH_MS } from '../../../shared/http/permission-epoch.ts';
 import { credentialHash } from '../../cache/cache-key.ts';
 import { inBatches } from '../../cache/coalesce.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
+import type { ListMemory } from '../../http/list-memory.ts';
 import {
   EMPTY,
   type HeaderList,
@@ -48,8 +49,10 @@ export interface ChangesOptions {
   readonly tokens: Pick<TokenValidator, 'since'>;
   /** Maximum watched topics. Each occupies one upstream blocking query. */
   readonly maxFeeds: number;
-  /** Total size limit for states and histories. A single topic may use a quarter of it. */
+  /** Total size limit for the states and histories of small topics. */
   readonly maxBytes: number;
+  /** Counts the large topics. */
+  readonly memory: ListMemory;
   /** How long a topic is watched after its last stream closes, so that clients can resume. */
   readonly lingerMs: number;
   readonly clock: Clock;
@@ -70,7 +73,7 @@ export function createChanges(options: ChangesOptions): Changes {
   let keepaliveTimer: Timer | undefined;
   let isStopped = false;
 
-  const bytes = () => [...feeds.values()].reduce((sum, { history }) => sum + history.bytes, 0);
+  const bytes = () => [...feeds.values()].reduce((sum, { smallBytes }) => sum + smallBytes, 0);
   const isFull = () => feeds.size >= options.maxFeeds || bytes() > options.maxBytes;
   const dropIdle = (lingerMs: number): void => {
     const nowMs = clock.monotonicMs();
@@ -80,6 +83,7 @@ export function createChanges(options: ChangesOptions): Changes {
       feed.close();
     }
   };
+  options.memory.onShortage(() => dropIdle(0));
   const tick = (): void => {
     dropIdle(bytes() > options.maxBytes ? 0 : options.lingerMs);
     inBatches([...streams], (stream) => stream.keepalive(), clock);
@@ -92,7 +96,8 @@ export function createChanges(options: ChangesOptions): Changes {
     if (feed === undefined || feed.isRefused) {
       if (isFull()) dropIdle(0);
       if (isFull()) return undefined;
-      feed = new Feed(topic, headers, { ...options, limitBytes: options.maxBytes / 4 });
+      feed?.close();
+      feed = new Feed(topic, headers, options);
       feeds.set(key, feed);
       keepaliveTimer ??= clock.setTimer(KEEPALIVE_MS, tick);
     }
@@ -126,7 +131,7 @@ export function createChanges(options: ChangesOptions): Changes {
       if (held.length < topics.length) return textResponse(503, TOO_MANY);
       const isKnown = ({ history, problem }: Feed) => history.seq > 0 || problem !== undefined;
       await Promise.all(held.map((feed) => feed.until(() => isKnown(feed), Number.POSITIVE_INFINITY)));
-      return held.find(({ history }) => history.seq === 0)?.problem;
+      return held.find(({ history, isRefused }) => history.seq === 0 || isRefused)?.problem;
     };
     const refusal = await refused();
     if (refusal !== undefined || method === 'HEAD') {
@@ -153,7 +158,11 @@ export function createChanges(options: ChangesOptions): Changes {
       // Agents without partitions refuse even this one, which is all that they have.
       return open({ ...request, headers: withoutHeaders(request.headers, PARTITION_HEADER) });
     },
-    size: () => ({ feeds: feeds.size, streams: streams.size, bytes: bytes() }),
+    size: () => ({
+      feeds: feeds.size,
+      streams: streams.size,
+      bytes: [...feeds.values()].reduce((sum, { history }) => sum + history.bytes, 0),
+    }),
     stop: () => {
       isStopped = true;
       keepaliveTimer?.cancel();

@@ -1,25 +1,36 @@
 /** The upstream watch of one topic for one token, shared by all of its streams. */
 
 import type { Clock, Random } from '../../../shared/env.ts';
+import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import { inBatches } from '../../cache/coalesce.ts';
 import { follow, REREAD } from '../../cache/follow.ts';
-import { type BufferedResponse, type HeaderList, textResponse } from '../../http/message.ts';
+import { buffered } from '../../http/buffering.ts';
+import { type ListMemory, MAX_SMALL_BYTES, receiveList, withinSmallSize } from '../../http/list-memory.ts';
+import {
+  type BufferedResponse,
+  EMPTY,
+  type HeaderList,
+  textResponse,
+  type UpstreamResponse,
+} from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';
 import { isOverLimit } from '../../upstream/transport.ts';
-import { History } from './history.ts';
-import { type Topic, updateOf, upstreamTarget } from './topics.ts';
+import { entryBytes, History } from './history.ts';
+import { type Entry, entryOf, listUpdate, type Topic, updateOf, upstreamTarget } from './topics.ts';
 
 export interface FeedOptions {
   readonly dispatch: Dispatch;
-  /** Maximum response body size. */
-  readonly limitBytes: number;
+  readonly memory: ListMemory;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 /** How often the whole topic is read, which repairs a change that no delta carried. With jitter, under a minute. */
 const REFRESH_MS = 55_000;
+/** The same for a large topic, whose complete read costs as much as thousands of changes. */
+const LARGE_REFRESH_MS = 240_000;
 const MIN_WAIT_MS = 1000;
+const LARGE_BYTES = 2 * MAX_SMALL_BYTES;
 const BOUNDS = { maxBatches: 1000, maxBytes: 512 * 1024 };
 
 export class Feed {
@@ -38,9 +49,11 @@ export class Feed {
   readonly listeners = new Set<() => void>();
   readonly close: () => void;
   readonly #clock: Clock;
+  /** What a large topic has charged to the memory limit. */
+  #chargedBytes = 0;
 
   constructor(topic: Topic, headers: HeaderList, options: FeedOptions) {
-    const { clock } = options;
+    const { clock, memory } = options;
     this.topic = topic;
     this.history = new History(topic.name, BOUNDS);
     this.#clock = clock;
@@ -54,16 +67,37 @@ export class Feed {
     };
     let needsWhole = true;
     let refreshDueMs = 0;
-    this.close = follow({
+    const charge = (bytes: number) => {
+      memory.add(bytes - this.#chargedBytes);
+      this.#chargedBytes = bytes;
+    };
+    this.close = () => {
+      stop();
+      charge(0);
+    };
+    const stop = follow({
       ...options,
+      dispatch: async (request) => this.#receive(await options.dispatch(request), memory),
+      limitBytes: Number.POSITIVE_INFINITY,
       target: upstreamTarget(topic),
       headers,
-      waitMs: () => Math.max(MIN_WAIT_MS, Math.ceil(refreshDueMs - clock.monotonicMs())),
-      onResponse: ({ body }, index) => {
-        const update = updateOf(topic.kind, body);
+      waitMs: () =>
+        Math.max(MIN_WAIT_MS, Math.min(REFRESH_MS, Math.ceil(refreshDueMs - clock.monotonicMs()))),
+      onResponse: ({ body, list }, index) => {
+        // `#receive` has made the items.
+        const update = list ? listUpdate(list.items as Entry[], list.envelope) : updateOf(topic.kind, body);
         if (update !== undefined && this.history.canApply(update)) {
           this.history.apply(index, update);
-          if (update.delta === undefined) refreshDueMs = clock.monotonicMs() + REFRESH_MS;
+          const isLarge = this.history.bytes > LARGE_BYTES;
+          const isNew = this.#chargedBytes === 0;
+          charge(isLarge ? this.history.bytes : 0);
+          if (isLarge && (isNew || update.delta === undefined) && memory.isExceeded()) {
+            this.close();
+            const { status, message } = memory.refusal(topic.name);
+            return refuse(textResponse(status, message));
+          }
+          if (update.delta === undefined)
+            refreshDueMs = clock.monotonicMs() + (isLarge ? LARGE_REFRESH_MS : REFRESH_MS);
           needsWhole = clock.monotonicMs() >= refreshDueMs;
           notify(undefined);
           return needsWhole ? REREAD : undefined;
@@ -83,6 +117,11 @@ export class Feed {
       },
       onRefusal: refuse,
     });
+  }
+
+  /** The size of a topic that does not count against the memory limit. */
+  get smallBytes(): number {
+    return this.history.bytes - this.#chargedBytes;
   }
 
   /** Whether the last upstream request succeeded. */
@@ -105,5 +144,25 @@ export class Feed {
       this.listeners.add(check);
       check();
     });
+  }
+
+  /** Parses a large list as it arrives. Its unchanged entries take no further memory. */
+  async #receive(received: UpstreamResponse, memory: ListMemory): Promise<BufferedResponse> {
+    const { kind, name } = this.topic;
+    const response = await withinSmallSize(received);
+    if (!response.isLarge || kind === 'services') return buffered(response, name, memory);
+    const { items, envelope, receivedBytes } = await receiveList(response.body, memory, name, (charge) => ({
+      parse: parseUint64Json,
+      keep: (value: unknown): Entry | undefined => {
+        const entry = entryOf(kind, value);
+        const known = entry && this.history.jsonOf(entry.key);
+        if (known !== undefined && known === entry?.json) return { ...entry, json: known };
+        if (entry !== undefined) charge(entryBytes(entry.key, entry.json));
+        return entry;
+      },
+    }));
+    const entries = items.filter((entry) => entry !== undefined);
+    const resentBytes = envelope === undefined ? receivedBytes : 0;
+    return { ...response, body: EMPTY, list: { items: entries, envelope, resentBytes, isKept: false } };
   }
 }

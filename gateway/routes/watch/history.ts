@@ -1,7 +1,5 @@
 /** A topic's current state and recent changes, from which clients can resume. */
 
-import { changedAt } from '../../../shared/catalog/changed-at.ts';
-import { renderJson } from '../../../shared/formats/json.ts';
 import type { Update } from './topics.ts';
 
 /** The changes derived from one upstream response. */
@@ -23,6 +21,8 @@ export interface HistoryBounds {
   /** Total size of the retained events. */
   readonly maxBytes: number;
 }
+
+const PIECE_LENGTH = 128 * 1024;
 
 /**
  * Invariant: `#batches` have consecutive sequence numbers, ending with the current state's. A reader at `n`
@@ -66,11 +66,10 @@ export class History {
   apply(index: number, { entries, delta, visibility }: Update): void {
     const removed = new Set(delta?.keys ?? this.#state.keys());
     const puts: { at: number; text: string }[] = [];
-    for (const [key, value] of new Map(entries.map((entry) => [entry.key, entry.value]))) {
-      const json = renderJson(value, false);
+    for (const { key, json, changedAt } of new Map(entries.map((entry) => [entry.key, entry])).values()) {
       removed.delete(key);
       if (this.#store(key, json) && this.#seq > 0)
-        puts.push({ at: changedAt(value), text: event('put', this.#topic, index, key, json) });
+        puts.push({ at: changedAt, text: event('put', this.#topic, index, key, json) });
     }
     const events = puts.sort((a, b) => a.at - b.at).map(({ text }) => text);
     for (const key of removed)
@@ -104,11 +103,18 @@ export class History {
     return this.#batches[seq + 1 - first.seq] ?? 'lost';
   }
 
-  /** The whole state as one event, without its `id`. */
-  snapshot(): string {
-    const entries = [...this.#state].map(([key, json]) => `{"key":${JSON.stringify(key)},"value":${json}}`);
+  jsonOf(key: string): string | undefined {
+    return this.#state.get(key);
+  }
+
+  /** The current state as one event. Later changes do not affect the pieces. */
+  snapshot(id: string): Iterator<string, void> {
     const head = `{"topic":${JSON.stringify(this.#topic)},"index":${this.index},"entries":[`;
-    return `event: snapshot\ndata: ${head}${entries.join(',')}]}\n\n`;
+    return snapshotPieces(
+      `id: ${id}\nevent: snapshot\ndata: ${head}`,
+      [...this.#state.keys()],
+      [...this.#state.values()],
+    );
   }
 
   /** Sets or removes an entry. @returns whether that changed it */
@@ -137,7 +143,22 @@ export class History {
   }
 }
 
-function entryBytes(key: string, json: string | undefined): number {
+function* snapshotPieces(
+  head: string,
+  keys: readonly string[],
+  values: readonly string[],
+): Generator<string, void> {
+  let text = head;
+  for (const [at, key] of keys.entries()) {
+    text += `${at === 0 ? '' : ','}{"key":${JSON.stringify(key)},"value":${values[at]}}`;
+    if (text.length < PIECE_LENGTH) continue;
+    yield text;
+    text = '';
+  }
+  yield `${text}]}\n\n`;
+}
+
+export function entryBytes(key: string, json: string | undefined): number {
   return json === undefined ? 0 : key.length + json.length + 64;
 }
 

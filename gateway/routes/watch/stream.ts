@@ -10,6 +10,8 @@ export interface Position {
   seq: number | undefined;
   /** The index used in event IDs; 0 before the first event. */
   index: number;
+  /** The rest of the snapshot that is being sent. */
+  snapshot?: Iterator<string, void> | undefined;
 }
 
 export interface Stream {
@@ -41,6 +43,11 @@ export function openStream(idPrefix: string, positions: readonly Position[], onE
     if (!isOpened) {
       isOpened = true;
       return OPENING;
+    }
+    for (const position of positions) {
+      const piece = position.snapshot?.next().value;
+      if (piece !== undefined) return encoder.encode(piece);
+      position.snapshot = undefined;
     }
     for (const position of positions) {
       const chunk = nextOf(position, idNow);
@@ -114,7 +121,8 @@ function nextOf(position: Position, idNow: () => string): Uint8Array | undefined
   if (following === 'lost') {
     position.seq = history.seq;
     position.index = history.index;
-    return encoder.encode(`id: ${idNow()}\n${history.snapshot()}`);
+    position.snapshot = history.snapshot(idNow());
+    return encoder.encode(position.snapshot.next().value ?? '');
   }
   position.seq = following.seq;
   position.index = Math.max(following.toIndex, following.fromIndex);

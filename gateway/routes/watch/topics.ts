@@ -1,6 +1,8 @@
 /** Parses a watch query into topics and their upstream reads. */
 
+import { changedAt } from '../../../shared/catalog/changed-at.ts';
 import { badRequest } from '../../../shared/errors.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import { isRecord } from '../../http/message.ts';
 import { CLUSTER_PARTS, IMPORT_PARTS, parametersOf } from '../../http/scope.ts';
@@ -21,7 +23,9 @@ export interface Entry {
   /** Unique in its topic: `node/service ID`, a key, a service's name. */
   readonly key: string;
   /** The value in the HTTP API's format. */
-  readonly value: unknown;
+  readonly json: string;
+  /** See `changedAt`. */
+  readonly changedAt: number;
 }
 
 /** An upstream response. */
@@ -115,10 +119,16 @@ export function updateOf(kind: TopicKind, body: Uint8Array): Update | undefined 
     return undefined;
   }
   if (!isRecord(parsed)) return { entries: entriesOf(kind, parsed) };
-  if (kind === 'services') return { entries: Object.entries(parsed).map(([key, value]) => ({ key, value })) };
-  // The other form is `InstanceChanges`.
-  const { Since, Visibility, Changed, Nodes } = parsed;
-  const whole = { entries: entriesOf(kind, Nodes), visibility: String(Visibility) };
+  if (kind === 'services')
+    return { entries: Object.entries(parsed).map(([key, tags]) => rendered(key, tags)) };
+  return listUpdate(entriesOf(kind, parsed.Nodes), parsed);
+}
+
+/** @param changes the other members of `InstanceChanges`, if the response has that form */
+export function listUpdate(entries: readonly Entry[], changes: Record<string, unknown> | undefined): Update {
+  if (changes === undefined) return { entries };
+  const { Since, Visibility, Changed } = changes;
+  const whole = { entries, visibility: String(Visibility) };
   if (typeof Since !== 'number' || Since === 0) return whole;
   return {
     ...whole,
@@ -126,12 +136,18 @@ export function updateOf(kind: TopicKind, body: Uint8Array): Update | undefined 
   };
 }
 
+/** @returns undefined if the item is malformed */
+export function entryOf(kind: TopicKind, value: unknown): Entry | undefined {
+  const key = isRecord(value) ? keyOf(kind, value) : undefined;
+  return key === undefined ? undefined : rendered(key, value);
+}
+
 function entriesOf(kind: TopicKind, list: unknown): Entry[] {
-  if (!Array.isArray(list)) return [];
-  return list.flatMap((value: unknown) => {
-    const key = isRecord(value) ? keyOf(kind, value) : undefined;
-    return key === undefined ? [] : [{ key, value }];
-  });
+  return Array.isArray(list) ? list.flatMap((value: unknown) => entryOf(kind, value) ?? []) : [];
+}
+
+function rendered(key: string, value: unknown): Entry {
+  return { key, json: renderJson(value, false), changedAt: changedAt(value) };
 }
 
 function keyOf(kind: TopicKind, value: Record<string, unknown>): string | undefined {

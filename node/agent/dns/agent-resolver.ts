@@ -7,11 +7,11 @@ import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
 import type { Counter, Sample } from '../../lib/metric-definitions.ts';
-import type { Backend } from '../../rpc/backend.ts';
 import { createDnsLookups } from './lookups.ts';
+import type { DnsBackend } from './service-reads.ts';
 
 export interface AgentResolverOptions {
-  readonly backend: Pick<Backend, 'read' | 'readLocal'>;
+  readonly backend: DnsBackend;
   /** The ACL token for catalog reads. */
   readonly token: () => string;
   readonly env: Env;
@@ -30,7 +30,7 @@ export function createAgentResolver(config: DnsConfig, options: AgentResolverOpt
     datacenter: config.datacenter,
     nodeName: config.nodeName,
     token,
-    random: env.random,
+    env,
     staleness: () => staleness,
     staleQueries,
   });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { realEnv } from '../../../shared/env.ts';
 import { notFound } from '../../../shared/errors.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import type { Backend, ReadOptions } from '../../rpc/backend.ts';
@@ -36,7 +37,7 @@ function lookupsOver(answers: Readonly<Record<string, (args: never) => unknown>>
     datacenter: 'dc1',
     nodeName: 'me',
     token: () => '',
-    random: new SeededRandom(1),
+    env: { clock: realEnv.clock, random: new SeededRandom(1) },
     staleness: () => ({ allowStale: true, maxStaleMs: MAX_STALE_MS }),
     staleQueries: { add: () => void asked.push(STALE) },
   });

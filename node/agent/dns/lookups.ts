@@ -3,12 +3,12 @@
  */
 
 import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
-import type { DnsLookups, ServiceLookup } from '../../../shared/dns/lookups.ts';
-import type { Random } from '../../../shared/env.ts';
-import type { HealthEntry, Node } from '../../../shared/model/catalog.ts';
+import type { DnsLookups } from '../../../shared/dns/lookups.ts';
+import type { Env } from '../../../shared/env.ts';
+import type { Node } from '../../../shared/model/catalog.ts';
 import type { Counter } from '../../lib/metric-definitions.ts';
 import { executeQuery } from '../../prepared-query/execution.ts';
-import type { Backend, ReadReply } from '../../rpc/backend.ts';
+import type { ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogListNodes,
@@ -17,6 +17,7 @@ import {
   healthServiceNodes,
   NO_MODIFIERS,
 } from '../../rpc/endpoints.ts';
+import { type DnsBackend, ServiceReads } from './service-reads.ts';
 
 export interface DnsLookupOptions {
   readonly datacenter: string;
@@ -24,8 +25,7 @@ export interface DnsLookupOptions {
   readonly nodeName: string;
   /** The ACL token for catalog reads. */
   readonly token: () => string;
-  /** Shuffles equally near instances. */
-  readonly random: Random;
+  readonly env: Env;
   /** Read on every lookup, so that a reload takes effect. */
   readonly staleness: () => Staleness;
   /** Counts answers from a server without recent leader contact. */
@@ -41,27 +41,38 @@ export interface Staleness {
   readonly maxStaleMs: number;
 }
 
-export function createDnsLookups(
-  backend: Pick<Backend, 'read' | 'readLocal'>,
-  options: DnsLookupOptions,
-): DnsLookups {
+export function createDnsLookups(backend: DnsBackend, options: DnsLookupOptions): DnsLookups {
   const nodesByAddress = new WeakMap<readonly Node[], ReadonlyMap<string, Node>>();
+
+  const services = new ServiceReads(backend, options.env.clock);
+
+  function readFrom<Result>(
+    datacenter: string,
+    readLocal: (token: string) => MaybePromise<ReadReply<Result> | undefined>,
+    readRemote: (options: ReadOptions) => Promise<ReadReply<Result>>,
+  ): MaybePromise<Result> {
+    const isLocal = datacenter === '' || datacenter === options.datacenter;
+    const { allowStale, maxStaleMs } = options.staleness();
+    const token = options.token();
+    return chain(isLocal && allowStale ? readLocal(token) : undefined, (reply) => {
+      if (reply !== undefined && reply.meta.lastContactMs <= maxStaleMs) return countIfStale(reply);
+      const consistency = allowStale ? 'stale' : 'default';
+      return readRemote({ datacenter: isLocal ? '' : datacenter, token, consistency, maxStaleMs }).then(
+        countIfStale,
+      );
+    });
+  }
 
   function read<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     datacenter: string,
   ): MaybePromise<Result> {
-    const isLocal = datacenter === '' || datacenter === options.datacenter;
-    const { allowStale, maxStaleMs } = options.staleness();
-    const token = options.token();
-    return chain(isLocal && allowStale ? backend.readLocal(endpoint, args, token) : undefined, (reply) => {
-      if (reply !== undefined && reply.meta.lastContactMs <= maxStaleMs) return countIfStale(reply);
-      const consistency = allowStale ? 'stale' : 'default';
-      return backend
-        .read(endpoint, args, { datacenter: isLocal ? '' : datacenter, token, consistency, maxStaleMs })
-        .then(countIfStale);
-    });
+    return readFrom(
+      datacenter,
+      (token) => backend.readLocal(endpoint, args, token),
+      (given) => backend.read(endpoint, args, given),
+    );
   }
 
   function countIfStale<Result>({ meta, value }: ReadReply<Result>): Result {
@@ -74,15 +85,22 @@ export function createDnsLookups(
       const found = read(catalogNodeServices, { node: name, filter: '' }, datacenter);
       return chain(found, (value) => value?.Node);
     },
-    service({ service, tag, kind, datacenter }: ServiceLookup): MaybePromise<readonly HealthEntry[]> {
+    service({ service, tag, kind, datacenter }) {
       const tags = tag === undefined ? [] : [tag];
-      return read(
-        healthServiceNodes,
-        { ...NO_MODIFIERS, service, tags, kind, passingOnly: false },
+      if (kind !== 'service')
+        return read(
+          healthServiceNodes,
+          { ...NO_MODIFIERS, service, tags, kind, passingOnly: false },
+          datacenter,
+        );
+      const args = { ...NO_MODIFIERS, service, tags, kind, passingOnly: false };
+      return readFrom(
         datacenter,
+        (token) => services.local(args, token),
+        (given) => services.read(args, given),
       );
     },
-    preparedQuery(query, datacenter, clientAddress) {
+    preparedQuery(query, datacenter, clientAddress, selection) {
       const execution = {
         query,
         datacenter: datacenter === options.datacenter ? '' : datacenter,
@@ -92,8 +110,9 @@ export function createDnsLookups(
         sourceAddress: clientAddress,
         limit: 0,
         connect: false,
+        selection,
       };
-      return executeQuery(read, execution, options.random);
+      return executeQuery(read, execution, options.env.random);
     },
     nodeByAddress(address) {
       return chain(read(catalogListNodes, NO_MODIFIERS, ''), (nodes) => {

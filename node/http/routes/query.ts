@@ -1,9 +1,11 @@
 /** `/v1/query` and everything below it. */
 
-import { ConsulError, refused } from '../../../shared/errors.ts';
+import { SELECTED_HEADER, SELECTION_PARAMETER } from '../../../shared/dns/record-selection.ts';
+import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
-import { PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
+import { PreparedQueryDefinition, RecordSelection } from '../../../shared/model/prepared-query.ts';
+import { validationError } from '../../../shared/model/schema.ts';
 import { entryAsStored } from '../../lib/as-stored.ts';
 import { emptyJson } from '../../lib/go-json.ts';
 import type { ExecutedQuery } from '../../prepared-query/execution.ts';
@@ -119,7 +121,9 @@ function explain(request: HttpRequest, query: string): Promise<Reply> {
 
 async function execute(request: HttpRequest, query: string): Promise<Reply> {
   const parsed = readOptions(request, { neverBlocks: true });
-  const wanted = { query, limit: limitOf(request), connect: connectOf(request), near: nearOf(request) };
+  const selection = selectionOf(request);
+  const limit = selection === undefined ? limitOf(request) : 0;
+  const wanted = { query, limit, connect: connectOf(request), near: nearOf(request), selection };
   const fetch = (options: ParsedReadOptions['options']) => executed(request, wanted, { ...parsed, options });
   try {
     const { reply, headers } = isCachedRequest(request)
@@ -129,6 +133,7 @@ async function execute(request: HttpRequest, query: string): Promise<Reply> {
       ...metaHeaders(reply.meta, parsed.effective),
       ...filteredHeaders(reply.meta, parsed.options.token),
       ...headers,
+      ...(selection === undefined ? [] : [SELECTED_HEADER, 'true']),
     ]);
   } catch (thrown) {
     const isMiss = thrown instanceof ConsulError && thrown.code === 'not-found';
@@ -141,6 +146,7 @@ interface ExecuteParameters {
   readonly limit: number;
   readonly connect: boolean;
   readonly near: string;
+  readonly selection: RecordSelection | undefined;
 }
 
 async function executed(
@@ -211,6 +217,19 @@ function connectOf(request: HttpRequest): boolean {
   throw refused(
     `Error parsing 'connect' value: strconv.ParseBool: parsing ${JSON.stringify(text)}: invalid syntax`,
   );
+}
+
+/** @throws ConsulError 400 */
+function selectionOf(request: HttpRequest): RecordSelection | undefined {
+  const text = request.query.text(SELECTION_PARAMETER);
+  if (text === '') return undefined;
+  try {
+    const selection: unknown = JSON.parse(text);
+    if (validationError(RecordSelection, selection) === undefined) return selection as RecordSelection;
+  } catch {
+    // It is reported like any other invalid value.
+  }
+  throw badRequest(`Invalid value for ?${SELECTION_PARAMETER}`);
 }
 
 function nearOf(request: HttpRequest): string {

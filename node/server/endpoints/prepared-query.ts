@@ -4,7 +4,11 @@ import { type AdmitsKey, ANY_KEY, keysHeldBy } from '../../../shared/catalog/met
 import { metadataProblem } from '../../../shared/catalog/metadata.ts';
 import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
 import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
-import type { PreparedQuery, PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
+import type {
+  PreparedQuery,
+  PreparedQueryDefinition,
+  QueryMatches,
+} from '../../../shared/model/prepared-query.ts';
 import { PatternError } from '../../lib/filter/pattern.ts';
 import { refuseCostlyGroups } from '../../lib/filter/template-pattern.ts';
 import {
@@ -16,6 +20,7 @@ import {
   preparedQueryList,
   type QueryApplyArgs,
 } from '../../rpc/endpoints.ts';
+import { type Records, selectRecords } from '../../rpc/query-order.ts';
 import { prefixed, Refusal } from '../../state/change.ts';
 import {
   allQueries,
@@ -30,7 +35,7 @@ import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import { type Command, logCommand } from '../commands/commands.ts';
-import type { HandlerContext } from '../handlers.ts';
+import type { HandlerContext, ReadHandler } from '../handlers.ts';
 import { undoableMeta } from '../meta-key-admission.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId } from './free-id.ts';
@@ -67,12 +72,16 @@ export const preparedQueryHandlers = [
     indexOf: () => 1,
     topics: [topic.queries],
   })),
-  readFromTables(preparedQueryExecute, (tables, args) => {
-    const query = resolved(tables, args.query);
-    return queryMatches(tables, query.Service, query.DNS, args.connect, args);
-  }),
-  readFromTables(preparedQueryExecuteRemote, (tables, args) =>
-    queryMatches(tables, { ...args.service, Near: '' }, args.dns, args.connect, NOT_NEAR),
+  selectingRecords(
+    readFromTables(preparedQueryExecute, (tables, args) => {
+      const query = resolved(tables, args.query);
+      return queryMatches(tables, query.Service, query.DNS, args.connect, args);
+    }),
+  ),
+  selectingRecords(
+    readFromTables(preparedQueryExecuteRemote, (tables, args) =>
+      queryMatches(tables, { ...args.service, Near: '' }, args.dns, args.connect, NOT_NEAR),
+    ),
   ),
   {
     ownershipKeys: (args: QueryApplyArgs) => {
@@ -82,6 +91,16 @@ export const preparedQueryHandlers = [
     ...writeByCommand(preparedQueryApply, [querySet, queryDeleted], applyCommand),
   },
 ];
+
+function selectingRecords<Args extends { readonly records?: Records }>(
+  handler: ReadHandler<Args, QueryMatches>,
+): ReadHandler<Args, QueryMatches> {
+  return {
+    ...handler,
+    sample: ({ records, ...args }) =>
+      records && { args, draw: (matches, random) => selectRecords(matches, records, random) },
+  };
+}
 
 function resolved(tables: Tables, nameOrId: string): PreparedQuery {
   const query = resolveQuery(tables, nameOrId);

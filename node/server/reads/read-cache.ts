@@ -6,7 +6,7 @@
 import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
-import type { Clock, Env, Timer } from '../../../shared/env.ts';
+import type { Clock, Env, Random, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
 import { boundedWaitMs } from '../../../shared/http/foreign-index.ts';
 import { heapLimit } from '../../../shared/node/memory-limit.ts';
@@ -76,6 +76,7 @@ interface Entry extends StateQuery {
 export class ReadCache {
   readonly #store: Store;
   readonly #clock: Clock;
+  readonly #random: Random;
   readonly #entries = new Map<string, Entry>();
   readonly #idle: IdleEntries<Entry>;
   /** The size of the rendered bodies of entries with waiters. Eviction drops only the bodies. */
@@ -89,6 +90,7 @@ export class ReadCache {
   constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, scheduler?: Scheduler) {
     this.#store = store;
     this.#clock = env.clock;
+    this.#random = env.random;
     this.#idle = new IdleEntries(limits, (entry) => this.#evict(entry));
     this.#watchedBodies = new LruCache(Number.POSITIVE_INFINITY, {
       maxBytes: limits.maxBytes,
@@ -131,6 +133,16 @@ export class ReadCache {
     view?: AclView,
     requester?: Requester,
   ): MaybePromise<CachedResult> {
+    // The endpoint's name fixes the type of its arguments.
+    const sampling = handler.sample?.(args as never);
+    if (sampling !== undefined)
+      return chain(this.current(handler, sampling.args, view, requester), ({ found, index }) => {
+        const value = sampling.draw(found.value, this.#random);
+        return new CachedResult({ ...found, value }, index, {
+          slices: this.#slices,
+          rendered: () => undefined,
+        });
+      });
     return chain(this.#entryOf({ handler, args, view }, requester), ({ result }) => result);
   }
 

@@ -153,7 +153,7 @@ export function promised(lookups: DnsLookups): DnsLookups {
   return {
     node: async (name, datacenter) => lookups.node(name, datacenter),
     service: async (lookup) => lookups.service(lookup),
-    preparedQuery: async (name, datacenter, client) => lookups.preparedQuery(name, datacenter, client),
+    preparedQuery: async (...args) => lookups.preparedQuery(...args),
     nodeByAddress: async (address) => lookups.nodeByAddress(address),
     serviceByAddress: async (address) => lookups.serviceByAddress(address),
   };

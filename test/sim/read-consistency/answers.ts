@@ -20,6 +20,7 @@ import { createResolver } from '../../../shared/dns/resolver.ts';
 import { buildQuery, plainAnswer } from '../../../shared/dns/testing/fake-catalog.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { buffered, type Get } from './deployment.ts';
@@ -124,7 +125,7 @@ const DERIVED: Readonly<Record<string, (target: string, read: Get, clock: Clock)
       const response = await read(topic.target);
       if (response.status !== 200 && response.status !== 404) return httpAnswer(response);
       const entries = updateOf(topic.kind, response.body)?.entries ?? [];
-      topics.set(topic.name, new Map(entries.map(({ key, value }) => [key, value])));
+      topics.set(topic.name, new Map(entries.map(({ key, json }) => [key, parseUint64Json(json)])));
     }
     return streamAnswer(topics);
   },

@@ -111,14 +111,16 @@ export const BUGS: readonly ReadBug[] = [
   ]),
   simulated('followed-read-not-refreshed', 'followed reads', /client\d dns /, [
     'node/rpc/followed-reads.ts',
-    'this.#read(endpoint, args, { ...options, ...blocking })',
-    'blocking ? new Promise(() => {}) : this.#read(endpoint, args, options)',
+    'fetch({ ...options, ...blocking })',
+    'blocking ? new Promise(() => {}) : fetch(options)',
   ]),
-  simulated('service-records-outlive-result', 'service records', / dns /, [
-    'shared/dns/service-answer.ts',
-    'context.rendered.sampler(entries, form,',
-    'context.rendered.sampler(context, JSON.stringify([lookup, form]),',
-  ]),
+  simulated(
+    'service-records-outlive-result',
+    'service records',
+    / dns /,
+    [RECORDS, 'const result = lineageOf(entries) ?? entries;', 'const result = this;'],
+    [RECORDS, 'cached.update(entries)', 'cached'],
+  ),
   simulated(
     'node-records-outlive-result',
     'node records',

@@ -53,7 +53,7 @@ export const HIT_COUNTERS: readonly HitCounter[] = [
   ]),
   counter('stale-if-error', 'Stale-if-error', 'simulator', [
     'gateway/cache/last-known-good.ts',
-    'return markedStale({ ...head,',
+    'if (!head.isList) return markedStale(',
     'true',
   ]),
   counter('change feeds', 'Change feeds', 'simulator', [
@@ -98,7 +98,7 @@ export const HIT_COUNTERS: readonly HitCounter[] = [
   ]),
   counter('service records', 'Rendered DNS records', 'simulator', [
     'shared/dns/resolver-context.ts',
-    'if (cached !== undefined) return cached;',
+    'if (cached !== undefined) return cached.update(entries);',
     'cached !== undefined',
   ]),
   counter('node records', 'Rendered DNS records', 'simulator', [

@@ -1,6 +1,7 @@
 /** Compares the states that change streams build from deltas with full reads, over seeded histories. */
 
 import { expect, test } from 'vitest';
+import { ListMemory } from '../../../gateway/http/list-memory.ts';
 import { withoutQuery } from '../../../gateway/http/target.ts';
 import { createChanges } from '../../../gateway/routes/watch/changes.ts';
 import { parseTopics, updateOf } from '../../../gateway/routes/watch/topics.ts';
@@ -51,6 +52,7 @@ async function fixtureOf(cluster: SecuredCluster) {
     return { status, headers, body: Buffer.from(text) };
   };
   const changes = createChanges({
+    memory: new ListMemory(2 ** 29),
     dispatch,
     tokens: { since: () => 0 },
     maxFeeds: 100,
@@ -82,7 +84,7 @@ async function fixtureOf(cluster: SecuredCluster) {
         const entries = updateOf(kind, Buffer.from(text))?.entries ?? [];
         const lines = (pairs: Iterable<unknown>) => Array.from(pairs, (pair) => JSON.stringify(pair)).sort();
         expect(lines(states.get(name) ?? ['no snapshot']), `${name} of ${query}`).toEqual(
-          lines(entries.map(({ key, value }) => [key, value])),
+          lines(entries.map(({ key, json }) => [key, JSON.parse(json)])),
         );
       }
     };
