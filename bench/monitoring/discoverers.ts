@@ -30,8 +30,9 @@ export async function startDiscoverers(
   token: string,
   cleanup: AsyncDisposableStack,
   count = 2,
+  tag = TAG,
 ): Promise<Discoverers> {
-  const config = (separator: string) => configFor(cluster, token, separator);
+  const config = (separator: string) => configFor(cluster, token, tag, separator);
   const servers = (await freePorts(count)).map((port) => startPrometheusWith(program, config(','), port));
   for (const server of servers) cleanup.defer(() => server.stop());
   return {
@@ -51,12 +52,17 @@ export async function startDiscoverers(
 }
 
 /** Drops all targets after discovery, because scrapes would only compete with the cluster for CPU. */
-function configFor({ caFile, frontEnd }: MonitoredCluster, token: string, separator: string): string {
+function configFor(
+  { caFile, frontEnd }: MonitoredCluster,
+  token: string,
+  tag: string,
+  separator: string,
+): string {
   const tls = caFile === undefined ? '' : `, scheme: https, tls_config: { ca_file: '${caFile}' }`;
   return `scrape_configs:
   - job_name: targets
     consul_sd_configs:
-      - { server: '${frontEnd.url.host}', token: '${token}', tags: [${TAG}], tag_separator: '${separator}'${tls} }
+      - { server: '${frontEnd.url.host}', token: '${token}', tags: [${tag}], tag_separator: '${separator}'${tls} }
     relabel_configs: [{ source_labels: [__address__], regex: '.*', action: drop }]
 `;
 }

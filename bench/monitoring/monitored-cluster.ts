@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
+import { createConsulTokens } from '../../launch/consul.ts';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import { recommendedFor, TYPICAL } from '../../shared/recommended-settings.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -23,11 +24,14 @@ export interface MonitoredOptions {
   readonly gatewayProcesses: string;
   /** Measures Proconsul's event-loop turns, which costs each a few microseconds. */
   readonly probesTurns?: boolean;
+  /** Agents and the gateway answer DNS queries with `init`'s discovery token. */
+  readonly hasDns?: boolean;
 }
 
 /** The gateway or nginx. */
 interface FrontEnd {
   readonly url: URL;
+  readonly dnsPort?: number | undefined;
   pids(): readonly number[];
   /** Resolves when it is ready again. */
   restart(): Promise<void>;
@@ -87,6 +91,7 @@ export async function startMonitoredCluster(
     agent.start();
   }
   await cluster.waitUntilReady();
+  if (isSecured && options.hasDns) await allowDns(cluster, consul !== undefined);
   if (isSecured) setDefaultCACertificates([...getCACertificates(), cluster.readInitFile('client/ca.pem')]);
   const urls = hasTls(options) ? cluster.gatewayNodes : agents.map(({ url }) => url);
   const serverPorts = urls.slice(0, servers.length).map((url) => Number(new URL(url).port));
@@ -112,6 +117,14 @@ export async function startMonitoredCluster(
   };
 }
 
+async function allowDns(cluster: LocalCluster, isConsul: boolean): Promise<void> {
+  const [discovery, gateway] = [cluster.readInitFile('discovery.token').trim(), crypto.randomUUID()];
+  const urls = cluster.agents.map(({ url }) => url);
+  if (isConsul) await createConsulTokens(urls, cluster.token, { discovery, gateway });
+  const init = { method: 'PUT', body: JSON.stringify({ Token: discovery }) };
+  for (const agent of cluster.agents) await cluster.fetch(agent, 'agent/token/default', init);
+}
+
 function hasTls({ isSecured, without }: MonitoredOptions): boolean {
   return isSecured && without !== 'tls';
 }
@@ -133,7 +146,12 @@ async function startGateway(
   urls: readonly string[],
   options: MonitoredOptions,
 ): Promise<FrontEnd> {
+  const [dnsPort] = options.hasDns ? await freePorts(1) : [];
   const gateway = await cluster.gateway('gateway', {
+    ...(options.hasDns && {
+      GATEWAY_DNS_LISTEN: `127.0.0.1:${dnsPort}`,
+      GATEWAY_DNS_TOKEN: options.isSecured ? cluster.readInitFile('discovery.token').trim() : '',
+    }),
     ...Object.fromEntries(
       GATEWAY_SETTINGS.filter((name) => isLeftOut(name, options)).map((name) => [name, '']),
     ),
@@ -148,6 +166,7 @@ async function startGateway(
   await cluster.waitUntilReady();
   return {
     url: new URL(gateway.url),
+    dnsPort,
     pids: () => [gateway.process.pid, ...childrenOf(gateway.process.pid)],
     async restart() {
       await gateway.process.stop('SIGTERM', 60_000);

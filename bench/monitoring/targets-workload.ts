@@ -58,7 +58,7 @@ const RETRY_MS = 15_000;
 const POLL_MS = 1000;
 const TIMEOUT_MS = 900_000;
 
-const RULES = `service_prefix "" { policy = "write" }
+export const RULES = `service_prefix "" { policy = "write" }
 node_prefix "" { policy = "read" }
 agent_prefix "" { policy = "read" }`;
 
@@ -212,7 +212,10 @@ export async function reassign(workload: Workload): Promise<void> {
 }
 
 /** Memory is the mean of one sample per second, because it rises and falls with garbage collection. */
-async function measureSteadyUsage({ cluster, report }: Workload, steadyMs: number): Promise<void> {
+export async function measureSteadyUsage(
+  { cluster, report }: Pick<Workload, 'cluster' | 'report'>,
+  steadyMs: number,
+): Promise<void> {
   console.error('  … measuring the steady state');
   const roles = Object.entries({
     servers: cluster.servers.map(({ process }) => process.pid),
@@ -237,7 +240,7 @@ async function measureSteadyUsage({ cluster, report }: Workload, steadyMs: numbe
       add(name, (cpuUs(pids) - startUs) / (performance.now() - startMs));
 }
 
-async function raftTerm(cluster: MonitoredCluster): Promise<number> {
+export async function raftTerm(cluster: MonitoredCluster): Promise<number> {
   const urls = [new URL((await cluster.leader()).url)];
   const { Stats } = await call<{ Stats: { raft: { term: string } } }>({ ...cluster, urls }, 'agent/self');
   return Number(Stats.raft.term);

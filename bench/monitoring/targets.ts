@@ -5,6 +5,7 @@
  *
  * npm run bench:targets -- [--targets 1000] [--mode open] [--seconds 120] [--connections 16]
  *   [--consul PROGRAM] [--baseline RELEASE] [--busy] [--exporter PROGRAM] [--processes 1] [--steady | --without PART|each]
+ *   [--one-service [--lookups]]
  *
  * By default it runs 1,000 and 10,000 targets in the mode `secured`, with the settings from `init` and HTTPS.
  * `--consul` repeats each run with Consul, behind nginx if that is installed, and `--baseline` with an earlier
@@ -17,6 +18,9 @@
  * At 10,000 targets, Consul beside two other clusters saturates two cores.
  * `--without` measures how much of the steady state's usage a part costs: tls, acls, settings,
  * second-prometheus, handshakes or watches. It may be repeated. Two parts take five minutes per product.
+ * `--one-service` registers one service with an instance on each of 10,000 nodes instead, and measures the steady state with
+ * one status change per second. With `--seconds 60`, a product takes two minutes.
+ * `--lookups` then measures the first DNS lookup after a change instead, by default with 4,000 instances, in one minute.
  * PROCONSUL_PROMETHEUS names the Prometheus binary. Without HTTPS, each server opens one connection per target
  * (`ulimit -n`).
  *
@@ -31,6 +35,7 @@ import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { isNginxInstalled } from '../harness/nginx.ts';
 import { measureScrapes } from './health-scrapes.ts';
 import type { MonitoredOptions } from './monitored-cluster.ts';
+import { measureChanges, measureLookups } from './one-service.ts';
 import { PARTS, printSteadyUsage, printSubtraction } from './subtraction.ts';
 import {
   type DiscoveryOptions,
@@ -43,7 +48,7 @@ import {
 } from './targets-workload.ts';
 
 const flags = parseFlags({
-  targets: { type: 'string', multiple: true, default: ['1000', '10000'] },
+  targets: { type: 'string', multiple: true },
   mode: { type: 'string', multiple: true, default: ['secured'] },
   // Prometheus renews each blocking query after two minutes.
   seconds: { type: 'string', default: '120' },
@@ -53,10 +58,16 @@ const flags = parseFlags({
   baseline: { type: 'string' },
   exporter: { type: 'string' },
   busy: { type: 'boolean' },
+  'one-service': { type: 'boolean' },
+  lookups: { type: 'boolean' },
   steady: { type: 'boolean' },
   without: { type: 'string', multiple: true },
 });
-const sizes = flags.targets.map((text) => positiveInteger('targets', text));
+const isOneService = flags['one-service'] === true;
+const oneServiceSize = flags.lookups ? '4000' : '10000';
+const sizes = (flags.targets ?? (isOneService ? [oneServiceSize] : ['1000', '10000'])).map((text) =>
+  positiveInteger('targets', text),
+);
 const steadyMs = positiveInteger('seconds', flags.seconds) * 1000;
 const connections = positiveInteger('connections', flags.connections);
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
@@ -73,9 +84,12 @@ const isSteadyOnly = flags.steady || parts !== undefined;
 if (flags.steady && parts !== undefined) exitWithUsageError('give either --steady or --without');
 if (isSteadyOnly && (flags.exporter !== undefined || flags.mode.includes('open')))
   exitWithUsageError('--steady and --without exclude --exporter and --mode open');
+if (flags.lookups && !isOneService) exitWithUsageError('--lookups needs --one-service');
+if (isOneService && (isSteadyOnly || flags.exporter !== undefined))
+  exitWithUsageError('--one-service excludes --steady, --without and --exporter');
 const release = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline);
-const prometheusProgram = findPrometheus() ?? '';
-if (prometheusProgram === '')
+const prometheusProgram = flags.lookups ? '' : (findPrometheus() ?? '');
+if (prometheusProgram === '' && !flags.lookups)
   exitWithUsageError('set PROCONSUL_PROMETHEUS to a Prometheus binary with promtool beside it');
 if (flags.consul !== undefined && !isNginxInstalled())
   console.log(
@@ -94,14 +108,15 @@ for (const targets of sizes) {
     const [own, ...peers] = await measureAll(targets, mode === 'secured');
     const names = [flags.baseline, flags.consul && 'Consul'].flatMap((name) => (name ? [name, 'ratio'] : []));
     printRow(`${targets} targets, ${mode}`, ['Proconsul', ...names]);
+    const digits = flags.lookups ? 2 : 1;
     for (const [name, value] of own) {
       const comparisons = peers
         .map((peer) => peer.get(name))
         .flatMap((other) => [
-          other?.toFixed(1) ?? '-',
+          other?.toFixed(digits) ?? '-',
           other ? (value / other).toFixed(value < other / 10 ? 3 : 2) : '-',
         ]);
-      printRow(`  ${name}`, [value.toFixed(1), ...comparisons]);
+      printRow(`  ${name}`, [value.toFixed(digits), ...comparisons]);
     }
     if (Object.values(FAULTS).some((name) => (own.get(name) ?? 0) !== 0)) process.exitCode = 1;
   }
@@ -129,7 +144,8 @@ async function compareSteadyStates(targets: number): Promise<void> {
 /** @returns the reports of this build, the baseline and Consul, as far as they are wanted */
 async function measureAll(targets: number, isSecured: boolean): Promise<[Report, ...Report[]]> {
   const { consul } = flags;
-  if (release !== undefined && consul === undefined) return measureBothReleases(targets, isSecured);
+  if (release !== undefined && consul === undefined && !isOneService)
+    return measureBothReleases(targets, isSecured);
   const ofConsul = consul === undefined ? [] : [await measure(targets, isSecured, { consul })];
   const own = await measure(targets, isSecured, {});
   const ofBaseline = release === undefined ? [] : [await measure(targets, isSecured, { release })];
@@ -162,18 +178,19 @@ async function measure(
 ): Promise<Report> {
   console.error(`  … starting ${consul ?? release?.root ?? 'Proconsul'}`);
   await using cleanup = new AsyncDisposableStack();
-  const workload = await startWorkload(
-    {
-      consul,
-      release,
-      isSecured,
-      targets,
-      connections,
-      gatewayProcesses: flags.processes,
-      probesTurns: true,
-    },
-    cleanup,
-  );
+  const options = {
+    consul,
+    release,
+    isSecured,
+    targets,
+    connections,
+    gatewayProcesses: flags.processes,
+    probesTurns: !flags.lookups,
+  };
+  if (flags.lookups) return await measureLookups(options, cleanup);
+  if (isOneService)
+    return await measureChanges({ ...options, prometheus: prometheusProgram, steadyMs }, cleanup);
+  const workload = await startWorkload(options, cleanup);
   if (flags.exporter !== undefined) {
     const exporterProgram = consul === undefined ? undefined : flags.exporter;
     return await measureScrapes({ ...workload, exporterProgram }, cleanup);
