@@ -5,6 +5,7 @@ import { UNCOUNTED } from '../../shared/consumers/header.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { knownLeaderOf } from '../../shared/http/known-leader.ts';
+import { FINGERPRINT_HEADER } from '../../shared/http/permission-epoch.ts';
 
 /** A response with status 200 or 404. Both describe the state of the requested resource. */
 export interface ApiResponse {
@@ -20,6 +21,8 @@ export interface ApiResponse {
   readonly isStale?: boolean;
   /** X-Consul-LastContact of a response that is stored or lacks a leader: how far it may be behind. */
   readonly ageMs?: number;
+  /** A digest of the token's permissions, from `/v1/acl/token/self`. */
+  readonly fingerprint?: string | undefined;
 }
 
 /** A failed API request. `message` is the server's error text; `status` is 0 if there was no response. */
@@ -55,6 +58,8 @@ export interface ApiRequest {
   readonly signal?: AbortSignal;
   /** Polling interval for endpoints without blocking queries. Default: 10 s. */
   readonly everyMs?: number;
+  /** Polls although the endpoint could block. */
+  readonly isPolled?: true;
   /** The response describes the configuration, so a page is current even if its watch is not. */
   readonly isConfiguration?: true;
   /** The watch holds the page's main content, and takes a blocking query before those that started earlier. */
@@ -96,6 +101,7 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
         text: await textOf(response, maxBytes),
         index: indexOf(headers.get('X-Consul-Index')),
         isLeaderKnown,
+        fingerprint: headers.get(FINGERPRINT_HEADER) ?? undefined,
         isPartial:
           headers.get('X-Consul-Results-Filtered-By-ACLs') === 'true' ||
           // The server omits the filtered-results header for anonymous requests.
@@ -170,6 +176,10 @@ export interface Explanation {
   readonly isOutage: boolean;
 }
 
+/** The errors of a gateway without agents, an agent without servers, and a server without the other datacenter. */
+const UNREACHABLE =
+  /could be reached|No known Consul servers|No path to datacenter|no server currently reachable/;
+
 /** Turns an API error into a title and advice for the user. */
 export function explain(error: ApiError): Explanation {
   const { status, message } = error;
@@ -183,6 +193,8 @@ export function explain(error: ApiError): Explanation {
     return aboutToken('Permission denied', 'Sign in with the required permission.');
   if (/no cluster leader/i.test(message))
     return outage('No cluster leader', 'The servers have not elected a leader.');
+  if (UNREACHABLE.test(message))
+    return outage('The cluster cannot be reached', 'Check that its servers are running.');
   if (status === 429 || status === 503)
     return plain('The agent is busy', 'It is temporarily rejecting requests.');
   if (status === 413) return plain('Too large', 'The agent does not accept values of this size.');

@@ -3,12 +3,18 @@
 import { type ComponentProps, type FunctionComponent, h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { views } from './on-demand-pages.ts';
+import { useScope } from './scope.ts';
 
 declare const PROCONSUL_UI_VERSION: string;
 
 type Views = typeof views;
 
+type Outcome = 'loaded' | 'outdated' | 'unreachable';
+
+const RETRY_MS = 2000;
+
 let loaded: Views | undefined;
+let failures = 0;
 
 /** @param isPage false for a part of a page, which leaves the focus where it is */
 export function onDemand<Name extends keyof Views>(
@@ -16,10 +22,15 @@ export function onDemand<Name extends keyof Views>(
   isPage = true,
 ): FunctionComponent<ComponentProps<Views[Name]>> {
   return (props) => {
-    const [outcome, setOutcome] = useState<'loaded' | 'failed'>();
+    const { clock } = useScope();
+    const [attempt, setAttempt] = useState<{ readonly outcome?: Outcome }>({});
+    const { outcome } = attempt;
     useEffect(() => {
-      if (loaded === undefined) void load().then(setOutcome);
-    }, []);
+      const next = () => void load().then((result) => setAttempt({ outcome: result }));
+      if (loaded === undefined && outcome === undefined) next();
+      const timer = outcome === 'unreachable' ? clock.setTimer(RETRY_MS, next) : undefined;
+      return () => timer?.cancel();
+    }, [attempt]);
     // The heading was missing when the navigation moved the focus.
     useEffect(() => {
       if (outcome === 'loaded' && isPage)
@@ -32,10 +43,10 @@ export function onDemand<Name extends keyof Views>(
           Loading…
         </p>
       );
-    // Browsers remember a failed import until the page is reloaded.
     return (
       <div class="note critical" role="alert">
-        This part of the UI could not be loaded. The agent is unreachable or has been upgraded.
+        This part of the UI could not be loaded.{' '}
+        {outcome === 'outdated' ? 'The agent has been upgraded.' : 'The agent is unreachable. Retrying…'}
         <button type="button" onClick={() => location.reload()}>
           Reload
         </button>
@@ -44,10 +55,19 @@ export function onDemand<Name extends keyof Views>(
   };
 }
 
-async function load(): Promise<'loaded' | 'failed'> {
-  // The script imports minified names from `app.js`, which differ between releases.
-  const script = await import('./on-demand-pages.ts').catch(() => undefined);
-  if (script?.version !== PROCONSUL_UI_VERSION) return 'failed';
-  loaded = script.views;
-  return 'loaded';
+async function load(): Promise<Outcome> {
+  // Browsers remember a failed import by its URL.
+  const retryUrl = new URL(`on-demand.js?retry=${failures}`, import.meta.url).href;
+  try {
+    const script: typeof import('./on-demand-pages.ts') = await (failures === 0
+      ? import('./on-demand-pages.ts')
+      : import(retryUrl));
+    // The script imports minified names from `app.js`, which differ between releases.
+    if (script.version !== PROCONSUL_UI_VERSION) return 'outdated';
+    loaded = script.views;
+    return 'loaded';
+  } catch (error) {
+    failures++;
+    return error instanceof TypeError ? 'unreachable' : 'outdated';
+  }
 }

@@ -3,11 +3,10 @@
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
 import { addressPath, parseAddress } from './address.ts';
-import { ConfirmationDialog } from './components/dialogs.tsx';
 import { BackgroundWrites } from './instance-editing/writer.tsx';
 import { Support } from './live/support.ts';
 import { createWatches } from './live/watches.ts';
-import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
+import { type Scope, ScopeContext } from './scope.ts';
 import { isPaletteKey, onKey } from './shell/keyboard.ts';
 import { Notice } from './shell/notice.tsx';
 import { Palette } from './shell/palette.tsx';
@@ -60,7 +59,6 @@ function Pages({
   const { state, visit } = signIn.session;
   const { go, hash, narrow, path, search } = place;
   const { dc, parts, section } = parseAddress(path.slice(root.length));
-  const [confirmation, setConfirmation] = useState<Confirmation>();
   const [isAccountOpen, setAccountOpen] = useState(signIn.failure !== '');
   const [isPaletteOpen, setPaletteOpen] = useState(false);
   useEffect(() => {
@@ -100,7 +98,6 @@ function Pages({
         document.title = [title, dc, 'Proconsul'].filter((part) => part !== '').join(' · ');
       },
       openTokenDialog: () => setAccountOpen(true),
-      confirm: setConfirmation,
       announce: visit.announce,
     }),
     [watches, backend, dc, search, hash],
@@ -119,9 +116,6 @@ function Pages({
       <BackgroundWrites />
       {isPaletteOpen && <Palette close={() => setPaletteOpen(false)} />}
       {isAccountOpen && <AccountDialog signIn={signIn} onClose={() => setAccountOpen(false)} />}
-      {confirmation !== undefined && (
-        <ConfirmationDialog {...confirmation} close={() => setConfirmation(undefined)} />
-      )}
     </ScopeContext.Provider>
   );
 }

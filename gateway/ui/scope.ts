@@ -1,6 +1,6 @@
 /** The context available to every page, and hooks for live data. */
 
-import { type ComponentChildren, createContext } from 'preact';
+import { createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
 import type { Clock } from '../../shared/env.ts';
 import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
@@ -39,8 +39,6 @@ export interface Scope {
   setTitle(title: string): void;
   readonly clock: Clock;
   openTokenDialog(): void;
-  /** Opens a confirmation dialog for an irreversible action and runs the action if the user confirms. */
-  confirm(confirmation: Confirmation): void;
   /** Shows a notice and announces it to screen readers. One with an Undo link stays longer. */
   announce(text: string, undoUrl?: string): void;
 }
@@ -48,16 +46,6 @@ export interface Scope {
 export interface PageProps {
   /** The decoded path segments after the section: `['web']` for `/ui/dc1/services/web`. */
   readonly parts: readonly string[];
-}
-
-export interface Confirmation {
-  readonly title: string;
-  readonly text: string;
-  /** Follows the text. */
-  readonly detail?: ComponentChildren;
-  /** The label of the confirm button. */
-  readonly verb: string;
-  readonly act: () => void;
 }
 
 export const ScopeContext = createContext<Scope | undefined>(undefined);

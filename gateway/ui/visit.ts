@@ -24,8 +24,8 @@ export interface Job {
 /**
  * A visit is active, suspended (its token has ended, and the same person may return) or ended.
  *
- * Invariant: `call` sends only this visit's token, waits while the visit is suspended, and neither sends nor
- * returns anything after its end.
+ * Invariant: `call` sends only this visit's token, sends nothing while the visit is suspended, and neither
+ * sends nor returns anything after its end.
  */
 export class Visit {
   token: string;
@@ -56,14 +56,24 @@ export class Visit {
   readonly call: CallApi = async (request) => {
     await this.#suspension?.promise;
     request.signal?.throwIfAborted();
-    const response = this.hasEnded ? undefined : await this.#send(request);
+    const isWrite = request.method === 'PUT' || request.method === 'DELETE';
+    if (this.isSuspended && isWrite)
+      this.announce('A change was not applied, because your sign-in had expired.');
+    const response = this.hasEnded || this.isSuspended ? undefined : await this.#send(request);
     if (response === undefined || this.hasEnded) throw new ApiError(403, 'The sign-in has ended.');
     return response;
   };
 
+  /** Requests wait until `resume` or `stopWaiting`. */
   suspend(): void {
     this.#suspension ??= Promise.withResolvers();
     this.responses = new Map();
+  }
+
+  /** Stops the jobs and fails the waiting requests. */
+  stopWaiting(): void {
+    for (const { controller } of this.jobs) controller.abort();
+    this.#suspension?.resolve();
   }
 
   /** Continues with a token of the same person, and sends the waiting requests. */
@@ -74,11 +84,9 @@ export class Visit {
     this.#suspension = undefined;
   }
 
-  /** Stops the jobs and fails the waiting requests. */
   end(): void {
     this.hasEnded = true;
-    for (const { controller } of this.jobs) controller.abort();
-    this.resume('');
+    this.stopWaiting();
   }
 
   /** @param draft undefined discards it */

@@ -1,118 +1,138 @@
-/** The form for a token, policy or role. Fields that it does not show are preserved. */
+/** The form for a token, policy or role. */
 
-import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
-import { parseJson } from '../api.ts';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { randomUuid, realEnv } from '../../../shared/env.ts';
+import { ruleWarnings } from '../../../shared/model/acl-rules.ts';
+import { ApiError } from '../api.ts';
 import { CodeField } from '../components/code-field.tsx';
-import { errorIfNoValue, Unread } from '../components/unread.tsx';
+import { Conflict } from '../components/conflict.tsx';
+import { Messages } from '../components/messages.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
-import { type Fields, record, records, text } from '../model.ts';
-import { useLive, useScope } from '../scope.ts';
-import { readGrants, readPolicies, readRoles } from './acl.ts';
+import { parseSpanMs } from '../format.ts';
+import type { Fields } from '../model.ts';
+import { useDraft, useScope } from '../scope.ts';
+import { type AclEdit, type AclInput, type AclKind, conflictFields, inputOf, rebased } from './acl-edit.ts';
+import { createObject, updateObject } from './acl-save.ts';
+import { LinkPicker } from './link-picker.tsx';
 
-export type AclKind = 'policy' | 'role' | 'token';
+/** @param id '' for a new object */
+export const useAclDraft = (kind: AclKind, id: string) => useDraft<AclEdit>(`${kind} ${id}`);
 
 export interface AclFormProps {
   readonly kind: AclKind;
-  /** The object to edit, as returned by the API. Omit it to create a new one. */
-  readonly stored?: Fields;
-  /** Called with the object's ID, or the accessor ID for a token. */
-  readonly onSaved: (id: string) => void;
-  readonly onCancel: () => void;
+  /** The object's ID or a token's accessor ID, or '' to create one. */
+  readonly id: string;
+  /** The object as the API last returned it. The first input freezes it as the base of the edit. */
+  readonly stored: Fields;
+  /** Called with the object's ID after a save, and without it after Cancel. */
+  readonly onDone: (id?: string) => void;
 }
 
-/** Fields that the form does not edit and sends back unchanged. */
-const PRESERVED_FIELDS = [
-  'AccessorID',
-  'AuthMethod',
-  'Datacenters',
-  'ExpirationTime',
-  'ID',
-  'Local',
-  'NodeIdentities',
-  'SecretID',
-  'TemplatedPolicies',
-];
-
-export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) {
+export function AclForm({ kind, id, stored, onDone }: AclFormProps) {
   const { announce, call, dc } = useScope();
-  const grants = readGrants(stored);
-  const [draft, setDraft] = useState<Draft>({
-    name: text(stored.Name),
-    description: text(stored.Description),
-    rules: text(stored.Rules),
-    policies: grants.policies.map(({ name }) => name),
-    roles: grants.roles.map(({ name }) => name),
-    services: records(stored.ServiceIdentities)
-      .map(({ ServiceName }) => text(ServiceName))
-      .join(', '),
-    ttl: '',
-  });
+  const [draft, setDraft] = useAclDraft(kind, id);
+  const [newToken] = useState(
+    () => id === '' && kind === 'token' && { AccessorID: randomUuid(realEnv.random) },
+  );
+  const edit = draft ?? { base: newToken || stored, input: inputOf(stored) };
+  const { input } = edit;
   const [failure, setFailure] = useState<unknown>();
+  const [theirs, setTheirs] = useState<Fields>();
   const [isBusy, setBusy] = useState(false);
-  const set = (part: Partial<Draft>) => setDraft({ ...draft, ...part });
-  const id = text(kind === 'token' ? stored.AccessorID : stored.ID);
+  const warnings = useMemo(() => ruleWarnings(input.Rules), [input.Rules]);
+  const form = useRef<HTMLFormElement>(null);
+  // The focused button has been removed, or the focused field was inert.
+  useLayoutEffect(() => {
+    const page = form.current?.ownerDocument;
+    if (page?.activeElement === page?.body) form.current?.querySelector('input')?.focus();
+  }, [isBusy, theirs]);
 
-  const save = async (event: SubmitEvent) => {
+  const set = (part: Partial<AclInput>) => setDraft({ ...edit, input: { ...input, ...part } });
+  const finish = (savedId?: string) => {
+    setDraft(undefined);
+    onDone(savedId);
+  };
+  const save = async () => {
+    const result = await (id === ''
+      ? createObject(call, dc, kind, edit, lifetimeOf(input.ExpirationTTL))
+      : updateObject(call, dc, kind, edit));
+    if (result.kind === 'conflict') {
+      setDraft((newer) => newer ?? edit);
+      return setTheirs(result.theirs);
+    }
+    announce(`Saved ${input.Name || input.Description || `the ${kind}`}`);
+    finish(result.id);
+  };
+  const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
+    if (isBusy) return;
     setBusy(true);
     setFailure(undefined);
-    try {
-      const response = await call({
-        method: 'PUT',
-        path: `/v1/acl/${kind}${id && `/${id}`}`,
-        query: { dc },
-        body: new TextEncoder().encode(JSON.stringify(bodyOf(kind, stored, draft))),
-      });
-      const saved = record(parseJson(response));
-      announce(`Saved ${draft.name || draft.description || `the ${kind}`}`);
-      onSaved(text(kind === 'token' ? saved.AccessorID : saved.ID));
-    } catch (error) {
-      setFailure(error);
-      setBusy(false);
-    }
+    await save().catch(setFailure);
+    setBusy(false);
   };
-  return (
-    <form class="acl-form" onSubmit={save}>
-      <WriteFailure error={failure} />
-      {kind !== 'token' && (
-        <TextField label="Name" value={draft.name} change={(name) => set({ name })} isNeeded />
-      )}
-      <TextField
-        label="Description"
-        value={draft.description}
-        change={(description) => set({ description })}
+  const continueWith = (next: AclEdit) => () => {
+    setDraft(next);
+    setTheirs(undefined);
+  };
+  const field = (name: Exclude<keyof AclInput, 'Policies' | 'Roles'>, label: string) => (
+    <label class="field">
+      {label}
+      <input
+        name={name}
+        autocomplete="off"
+        spellcheck={false}
+        required={name === 'Name'}
+        value={input[name]}
+        onInput={(event) => set({ [name]: event.currentTarget.value })}
       />
-      {kind === 'policy' ? (
-        <div class="field">
-          <label for="rules">Rules</label>
-          <CodeField id="rules" text={draft.rules} change={(rules) => set({ rules })} />
-        </div>
-      ) : (
-        <>
-          <NameSelect of="policies" chosen={draft.policies} change={(policies) => set({ policies })} />
-          {kind === 'token' && (
-            <NameSelect of="roles" chosen={draft.roles} change={(roles) => set({ roles })} />
-          )}
-          <TextField
-            label="Service identities, comma-separated"
-            value={draft.services}
-            change={(services) => set({ services })}
-          />
-          {kind === 'token' && id === '' && (
-            <TextField
-              label="Expires after, such as 8h (empty for no expiry)"
-              value={draft.ttl}
-              change={(ttl) => set({ ttl })}
-            />
-          )}
-        </>
+    </label>
+  );
+  return (
+    <form ref={form} class="acl-form" onSubmit={onSubmit}>
+      {/* Input during a save would be discarded with the draft. */}
+      <fieldset inert={isBusy}>
+        {kind !== 'token' && field('Name', 'Name')}
+        {field('Description', 'Description')}
+        {kind === 'policy' ? (
+          <>
+            <div class="field">
+              <label for="rules">Rules</label>
+              <CodeField id="rules" text={input.Rules} change={(Rules) => set({ Rules })} />
+            </div>
+            {field('Datacenters', 'Datacenters, comma-separated (empty for all)')}
+          </>
+        ) : (
+          <>
+            <LinkPicker of="Policies" chosen={input.Policies} change={(Policies) => set({ Policies })} />
+            {kind === 'token' && (
+              <LinkPicker of="Roles" chosen={input.Roles} change={(Roles) => set({ Roles })} />
+            )}
+            {field('ServiceIdentities', 'Service identities, comma-separated')}
+            {newToken && field('ExpirationTTL', 'Expires after, such as 8h or 7d (empty for no expiry)')}
+          </>
+        )}
+      </fieldset>
+      <Messages status="warning" title="Some rules have no effect" lines={warnings} />
+      <WriteFailure error={failure} />
+      {theirs && (
+        <Conflict
+          event={`the ${kind} was changed`}
+          fields={conflictFields(edit, theirs)}
+          choices={{
+            'Merge changes': continueWith(rebased(edit, theirs)),
+            'Discard my changes': continueWith({ base: theirs, input: inputOf(theirs) }),
+          }}
+        >
+          You can review a merge before you save it. If a text cannot be merged, yours replaces theirs.
+        </Conflict>
       )}
       <div class="actions">
-        <button class="primary" type="submit" disabled={isBusy}>
+        <button class="primary" type="submit" aria-disabled={isBusy}>
           {id === '' ? `Create ${kind}` : 'Save'}
+          {warnings.length > 0 && ' anyway'}
         </button>
-        <button type="button" onClick={onCancel}>
+        <button type="button" onClick={() => finish()}>
           Cancel
         </button>
       </div>
@@ -120,100 +140,10 @@ export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) 
   );
 }
 
-interface Draft {
-  readonly name: string;
-  readonly description: string;
-  readonly rules: string;
-  readonly policies: readonly string[];
-  readonly roles: readonly string[];
-  readonly services: string;
-  readonly ttl: string;
-}
-
-function bodyOf(kind: AclKind, stored: Fields, draft: Draft): Fields {
-  const preserved = Object.fromEntries(
-    PRESERVED_FIELDS.flatMap((name) => (name in stored ? [[name, stored[name]]] : [])),
-  );
-  const named = (names: readonly string[]) => names.map((Name) => ({ Name }));
-  if (kind === 'policy')
-    return { ...preserved, Name: draft.name, Description: draft.description, Rules: draft.rules };
-  const identities = records(stored.ServiceIdentities);
-  const services = draft.services.split(',').flatMap((name) => name.trim() || []);
-  return {
-    ...preserved,
-    Description: draft.description,
-    Policies: named(draft.policies),
-    ServiceIdentities: services.map(
-      (name) => identities.find(({ ServiceName }) => ServiceName === name) ?? { ServiceName: name },
-    ),
-    ...(kind === 'role' ? { Name: draft.name } : { Roles: named(draft.roles) }),
-    ...(draft.ttl.trim() !== '' && { ExpirationTTL: draft.ttl.trim() }),
-  };
-}
-
-interface TextFieldProps {
-  readonly label: string;
-  readonly value: string;
-  readonly change: (value: string) => void;
-  readonly isNeeded?: boolean;
-}
-
-function TextField({ label, value, change, isNeeded = false }: TextFieldProps) {
-  return (
-    <label class="field">
-      {label}
-      <input
-        autocomplete="off"
-        spellcheck={false}
-        required={isNeeded}
-        value={value}
-        onInput={(event) => change(event.currentTarget.value)}
-      />
-    </label>
-  );
-}
-
-interface NameSelectProps {
-  readonly of: 'policies' | 'roles';
-  readonly chosen: readonly string[];
-  readonly change: (chosen: readonly string[]) => void;
-}
-
-/** A multi-select for policy or role names. */
-function NameSelect({ of, chosen, change }: NameSelectProps): ComponentChildren {
-  const { dc } = useScope();
-  const known = useLive({ path: `/v1/acl/${of}`, query: { dc } }, (response) =>
-    (of === 'policies' ? readPolicies : readRoles)(parseJson(response)).map(({ name }) => name),
-  );
-  const label = of === 'policies' ? 'Policies' : 'Roles';
-  return (
-    <fieldset class="field">
-      <legend>{label}</legend>
-      <div class="controls">
-        {chosen.map((name) => (
-          <button
-            key={name}
-            type="button"
-            title={`Remove ${name}`}
-            onClick={() => change(chosen.filter((each) => each !== name))}
-          >
-            {name} <span aria-hidden="true">✕</span>
-          </button>
-        ))}
-        <select
-          aria-label={`Add to ${of}`}
-          value=""
-          onChange={(event) => change([...chosen, event.currentTarget.value])}
-        >
-          <option value="">Add …</option>
-          {(known.value ?? [])
-            .filter((name) => !chosen.includes(name))
-            .map((name) => (
-              <option key={name}>{name}</option>
-            ))}
-        </select>
-      </div>
-      <Unread of={{ [of]: errorIfNoValue(known) }} />
-    </fieldset>
-  );
+/** @throws ApiError 400 */
+function lifetimeOf(typed: string): string | undefined {
+  if (typed.trim() === '') return undefined;
+  const ms = parseSpanMs(typed) ?? 0;
+  if (ms >= 60_000) return `${Math.round(ms / 1000)}s`;
+  throw new ApiError(400, `“${typed}” is not a duration of at least one minute, such as 90m, 8h or 7d.`);
 }

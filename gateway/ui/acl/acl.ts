@@ -15,7 +15,7 @@ export interface Link {
 export interface Grants {
   readonly policies: readonly Link[];
   readonly roles: readonly Link[];
-  /** For example `service web` or `node n1`. */
+  /** For example `service web`, or `node n1 (dc1)` with its datacenters. */
   readonly identities: readonly string[];
 }
 
@@ -26,8 +26,6 @@ export interface Token extends Grants {
   readonly description: string;
   /** The person who signed in for the token, or ''. */
   readonly user: string;
-  /** Identifies that person at their identity provider, unlike a name, which others can take. */
-  readonly subject: string;
   /** The auth method that created the token, or ''. */
   readonly method: string;
   /** Wall-clock times, milliseconds. */
@@ -61,7 +59,6 @@ export function readToken(row: Fields): Token {
     secret: secret === '<hidden>' ? '' : secret,
     description: text(row.Description),
     user: text(row.User),
-    subject: text(row.Subject) || text(row.User),
     method: text(row.AuthMethod),
     createdMs: timeOf(row.CreateTime),
     endsMs: timeOf(row.ExpirationTime),
@@ -104,13 +101,20 @@ export function readGrants(row: Fields): Grants {
     policies: records(row.Policies).map(readLink),
     roles: records(row.Roles).map(readLink),
     identities: [
-      ...records(row.ServiceIdentities).map(({ ServiceName }) => `service ${text(ServiceName)}`),
-      ...records(row.NodeIdentities).map(({ NodeName }) => `node ${text(NodeName)}`),
-      ...records(row.TemplatedPolicies).map(({ TemplateName, TemplateVariables }) =>
-        `${text(TemplateName)} ${text(record(TemplateVariables).name)}`.trim(),
+      ...records(row.ServiceIdentities).map((each) =>
+        limited(`service ${text(each.ServiceName)}`, each.Datacenters),
+      ),
+      ...records(row.NodeIdentities).map((each) => limited(`node ${text(each.NodeName)}`, [each.Datacenter])),
+      ...records(row.TemplatedPolicies).map(({ Datacenters, TemplateName, TemplateVariables }) =>
+        limited(`${text(TemplateName)} ${text(record(TemplateVariables).name)}`.trim(), Datacenters),
       ),
     ],
   };
+}
+
+function limited(identity: string, datacenters: unknown): string {
+  const names = stringList(datacenters).join(', ');
+  return names === '' ? identity : `${identity} (${names})`;
 }
 
 function timeOf(json: unknown): number | undefined {

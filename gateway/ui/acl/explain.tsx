@@ -24,7 +24,7 @@ const UNNAMED_RESOURCES = ['operator', 'acl', 'keyring', 'mesh'];
 
 /** @param accessor accessor ID of the token to check; defaults to the current token */
 export function Explain({ accessor }: { accessor?: string }) {
-  const { call } = useScope();
+  const { call, dc } = useScope();
   const [permission, setPermission] = useState({ Resource: 'service', Access: 'read', Segment: '' });
   const [explanation, setExplanation] = useState('');
   const absence = useAbsence('aclExplain');
@@ -36,7 +36,7 @@ export function Explain({ accessor }: { accessor?: string }) {
     event.preventDefault();
     const isUnnamed = UNNAMED_RESOURCES.includes(permission.Resource);
     setExplanation(
-      await explainPermission(call, isUnnamed ? { ...permission, Segment: '' } : permission, accessor),
+      await explainPermission(call, dc, isUnnamed ? { ...permission, Segment: '' } : permission, accessor),
     );
   };
   if (absence !== undefined) return <Unread of={{ 'permission checks': absence }} />;
@@ -78,7 +78,7 @@ export function Explain({ accessor }: { accessor?: string }) {
             />
           </label>
         )}
-        <button type="submit">Check</button>
+        <button type="submit">Check in {dc}</button>
       </div>
       {explanation !== '' && (
         <div role="status">

@@ -1,6 +1,7 @@
 /** Explains a permission error: the rule that denied the request and a rule that would allow it. */
 
 import { useState } from 'preact/hooks';
+import type { AuthorizationExplanation } from '../../../shared/model/acl.ts';
 import { AbsenceError, ApiError, type CallApi, parseJson } from '../api.ts';
 import { useAbsence, useScope } from '../scope.ts';
 import { Scroll } from './scroll.tsx';
@@ -11,7 +12,7 @@ const MISSING_PERMISSION = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.
 
 /** A button that fetches and shows the explanation. Renders nothing if the error names no permission. */
 export function DenialReason({ error: { message } }: { error: ApiError }) {
-  const { call } = useScope();
+  const { call, dc } = useScope();
   const [known, setKnown] = useState({ message: '', text: '' });
   const absence = useAbsence('aclExplain');
   const [, Resource, Access, name = '""'] = MISSING_PERMISSION.exec(message) ?? [];
@@ -23,7 +24,11 @@ export function DenialReason({ error: { message } }: { error: ApiError }) {
       </Scroll>
     );
   const fetchExplanation = async () => {
-    const text = await explainPermission(call, { Resource, Access: Access ?? '', Segment: JSON.parse(name) });
+    const text = await explainPermission(call, dc, {
+      Resource,
+      Access: Access ?? '',
+      Segment: JSON.parse(name),
+    });
     setKnown({ message, text });
   };
   return (
@@ -46,13 +51,14 @@ export interface AclPermission {
  */
 export function explainPermission(
   call: CallApi,
+  dc: string,
   permission: AclPermission,
   accessor?: string,
 ): Promise<string> {
   return call({
     method: 'POST',
     path: '/v1/internal/acl/explain',
-    query: { accessor },
+    query: { dc, accessor },
     body: new TextEncoder().encode(JSON.stringify([permission])),
   })
     .then((response) => formatExplanation(parseJson(response)))
@@ -64,18 +70,11 @@ export function explainPermission(
 }
 
 function formatExplanation(response: unknown): string {
-  const [{ Allow = false, Missing = '', Policies = [], Rule = '' } = {}] = response as Partial<Explanation>[];
+  const [{ Allow = false, Missing = '', Note, Policies = [], Rule = '' } = {}] =
+    response as Partial<AuthorizationExplanation>[];
+  const matching = Rule && `Matching rule in ${Policies.join(', ')}:\n${Rule}`;
   const decides =
-    Rule === ''
-      ? 'No rule matches, so the default policy applies.'
-      : `Matching rule in ${Policies.join(', ')}:\n${Rule}`;
+    [Note, matching].filter(Boolean).join(' ') || 'No rule matches, so the default policy applies.';
   if (Allow) return `Allowed. ${decides}`;
   return `Denied. ${decides}\n${Missing === '' ? 'Change that rule to allow access.' : `This rule would allow it:\n${Missing}`}`;
-}
-
-interface Explanation {
-  readonly Allow: boolean;
-  readonly Rule: string;
-  readonly Policies: readonly string[];
-  readonly Missing: string;
 }

@@ -1,8 +1,7 @@
-/** A generic modal dialog and the confirmation dialog. */
+/** A modal dialog. */
 
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
-import type { Confirmation } from '../scope.ts';
 
 export interface DialogProps {
   readonly title: string;
@@ -27,35 +26,5 @@ export function Dialog({ title, onClose, children }: DialogProps) {
         {children}
       </form>
     </dialog>
-  );
-}
-
-export function ConfirmationDialog({
-  title,
-  text,
-  detail,
-  verb,
-  act,
-  close,
-}: Confirmation & { readonly close: () => void }) {
-  return (
-    <Dialog
-      title={title}
-      onClose={(choice) => {
-        close();
-        if (choice === 'yes') act();
-      }}
-    >
-      <p>{text}</p>
-      {detail}
-      <div class="actions">
-        <button type="submit" value="cancel" autofocus>
-          Cancel
-        </button>
-        <button class="danger" type="submit" value="yes">
-          {verb}
-        </button>
-      </div>
-    </Dialog>
   );
 }

@@ -48,7 +48,7 @@ test.each([
   ],
   ['kv-deleted/a/', () => <DeletedKeys folder="a/" />, {}, 'Deleted keys'],
   ['acl/roles', () => <Holders of="policy" id="p" />, { 'acl/tokens': [] }, 'Linked roles'],
-  ['acl/policies', () => <AclForm kind="role" />, {}, 'Policies'],
+  ['acl/policies', () => <AclForm kind="role" id="" stored={{}} onDone={() => {}} />, {}, 'Policies'],
   ['catalog/services', () => <ScrapeConfigPage />, {}, 'Services'],
 ])('a failed read of %s is named (%#)', async (path, view, responses, subject) => {
   const page = await showPage(view());

@@ -23,7 +23,8 @@ interface ConnectionProps {
 export function Connection({ watches, remote }: ConnectionProps) {
   const leader = useLive(
     { path: '/v1/status/leader', query: { dc: remote, stale: true }, ...POLLING },
-    parseJson,
+    // A stored response names a leader that the gateway cannot reach.
+    (response) => (response.isStale ? null : parseJson(response)),
   );
   useUpdates(watches);
   const outage = outageOf(leader);
@@ -32,16 +33,22 @@ export function Connection({ watches, remote }: ConnectionProps) {
   }, [watches, outage]);
   const freshness = watches.freshness();
   const problem = outage ?? problemOf(freshness);
+  const waiting = watches.isWriteLate() ? 'Your change is waiting for a response. ' : '';
   if (problem !== undefined)
     return (
       <p class="outdated trouble" role="alert">
         <strong>{problem}</strong> {leader.value === '' && !leader.error && !remote && <MissingServers />}
+        {waiting}
         <Age sinceMs={freshness.sinceMs} />
       </p>
     );
-  return freshness.lag === undefined ? null : (
+  return freshness.lag === undefined && waiting === '' ? null : (
     <p class="outdated updating">
-      Updating… <Age sinceMs={freshness.sinceMs} />
+      {waiting || (
+        <>
+          Updating… <Age sinceMs={freshness.sinceMs} />
+        </>
+      )}
     </p>
   );
 }
@@ -67,6 +74,7 @@ function useUpdates(watches: Watches): void {
 }
 
 function outageOf({ error, value }: Live<unknown>): string | undefined {
+  if (error === undefined && value === null) return 'The cluster cannot be reached.';
   if (error === undefined) return value === '' ? 'The cluster has no leader.' : undefined;
   return error.status === 0 ? 'No response from the agent.' : `${explain(error).title}.`;
 }

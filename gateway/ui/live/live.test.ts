@@ -57,6 +57,18 @@ function watch(initial?: { value: string; currentAtMs: number }): Watch<string> 
 const last = () => requests.at(-1) as PendingRequest;
 
 describe('a watch', () => {
+  test('that is read again replaces its blocking query, but lets a pending read finish first', async () => {
+    const live = watch();
+    live.reread();
+    await last().respond('before', 5);
+    expect([requests.length, live.value]).toEqual([1, 'before']);
+    await env.clock.advanceAsync(300);
+    await last().respond('after', 5);
+    await env.clock.advanceAsync(300);
+    live.reread();
+    expect(requests.map(({ request }) => request.query?.index)).toEqual([undefined, undefined, 5, undefined]);
+  });
+
   test('sends a request immediately, then blocks on the response index', async () => {
     const live = watch();
     expect(last().request.query).toEqual({ dc: 'dc1' });

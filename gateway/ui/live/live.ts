@@ -45,6 +45,8 @@ export interface Watch<T> extends Live<T> {
   lag(): Lag | undefined;
   /** Distrusts the value and the pending request, and reads again if the tab is visible. */
   interrupt(): void;
+  /** Like `refresh`, but a pending non-blocking request completes first, so that frequent calls cannot starve it. */
+  reread(): void;
 }
 
 export interface LiveOptions<T> {
@@ -83,6 +85,7 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
   let isClosed = false;
   let shownText: string | undefined;
   let isStale = false;
+  let reading: 'no' | 'once' | 'again' = 'no';
   let extraPauseMs: number | undefined;
   let isPaused = options.initial !== undefined;
   /** When the pending response is overdue. Wall-clock time, because the monotonic clock stops during sleep. */
@@ -98,6 +101,7 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
     current?.abort();
     current = new AbortController();
     extraPauseMs = undefined;
+    reading = 'no';
     if (!isClosed && options.isVisible()) void follow(current.signal);
   };
   const follow = (signal: AbortSignal) =>
@@ -113,6 +117,7 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
         const query = { ...request.query, ...(index > 0 && { index, wait: `${WAIT_MS / 1000}s` }) };
         // A refresh replaces the request, but does not extend the time that the page has waited.
         dueMs = Math.min(dueMs, env.clock.nowMs() + PATIENCE_MS + (index > 0 ? MAX_WAIT_MS : 0));
+        reading = index > 0 ? 'no' : 'once';
         return [await call({ ...request, query, signal }), index];
       },
       onReply([response, sentIndex]) {
@@ -120,6 +125,8 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
         // A blocking query that times out usually has nothing new to render.
         if (index !== sentIndex || text !== shownText) state.value = options.read(response);
         shownText = text;
+        const isDue = reading === 'again';
+        reading = 'no';
         isStale = response.isStale === true || !response.isLeaderKnown;
         isPaused = false;
         dueMs = Number.POSITIVE_INFINITY;
@@ -129,11 +136,14 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
         onChange();
         const gapMs = GAP_MS + text.length / CHARACTERS_PER_MS;
         if (isStale) return { index: undefined, pauseMs: STALE_POLL_MS + gapMs };
-        if (index === undefined) return { index, pauseMs: request.everyMs ?? POLL_MS };
+        if (isDue) return { index: undefined, pauseMs: gapMs };
+        if (index === undefined || request.isPolled)
+          return { index: undefined, pauseMs: request.everyMs ?? POLL_MS };
         // An index goes backwards after a restore, or with another cluster.
         return { index: index < sentIndex ? 0 : index, pauseMs: gapMs };
       },
       onFailure(error, delayMs) {
+        reading = 'no';
         state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
         const isAbsent = error instanceof AbsenceError;
         const isUnsupported = isAbsent && error.status >= 500;
@@ -151,6 +161,10 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
   restart();
   return Object.assign(state, {
     refresh: restart,
+    reread() {
+      if (reading === 'no') restart();
+      else reading = 'again';
+    },
     lag(): Lag | undefined {
       if (state.error !== undefined)
         return state.value !== undefined || isTemporary(state.error) ? 'failed' : undefined;

@@ -5,7 +5,7 @@ import type { Env } from '../../../shared/env.ts';
 import type { ApiError, ApiRequest, ApiResponse, CallApi } from '../api.ts';
 import type { Scope } from '../scope.ts';
 import type { ResponseCache } from '../visit.ts';
-import { LAGS, type Lag, type Live, POLL_MS, type Watch, watchLive } from './live.ts';
+import { LAGS, type Lag, POLL_MS, type Watch, watchLive } from './live.ts';
 import { ReadGate } from './read-gate.ts';
 import { watchWindows } from './windows.ts';
 
@@ -22,6 +22,7 @@ const MAIN_WATCHES = 2;
 /** Polling interval of a main watch when the window's share of blocking queries is used up. */
 const MAIN_POLL_MS = 2000;
 
+const LATE_WRITE_MS = 2000;
 /** How often to look for overdue responses. */
 const TICK_MS = 500;
 /** A longer time between two ticks means that the tab or the computer was suspended. */
@@ -43,7 +44,11 @@ export interface Watches {
   freshness(): Freshness;
   /** Whether ACLs have hidden a part of the page's content. */
   isPartial(): boolean;
-  /** Calls `changed` whenever `freshness().lag` or `isPartial()` changes. @returns a function that unsubscribes */
+  /** Whether a write has been waiting for its response for some time. */
+  isWriteLate(): boolean;
+  /** Empties the cache and reads everything again. */
+  invalidate(): void;
+  /** Calls `changed` whenever `freshness().lag`, `isPartial()` or `isWriteLate()` changes. @returns a function that unsubscribes */
   onLag(changed: () => void): () => void;
   /** Repeats the failed requests without waiting for their backoff. */
   retry(): void;
@@ -63,7 +68,7 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
   /** The watches whose last response was filtered by ACLs. */
   const partial = new Set<number>();
   /** The watches whose endpoints can block, by their priority. Lower comes first. */
-  const blockable = new Map<number, Live<unknown>>();
+  const blockable = new Map<number, Watch<unknown>>();
   const blocking = new Set<number>();
   const pollMs = (order: number): number | undefined => {
     const rank = [...blockable.keys()].filter((other) => other < order).length;
@@ -79,7 +84,7 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
     }
   };
   const windows = watchWindows(env, releaseConnections);
-  const { call } = new ReadGate({
+  const { call: gated } = new ReadGate({
     call: send,
     clock: env.clock,
     isShared: () => windows.count() > 1,
@@ -88,18 +93,42 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
     },
   });
 
+  const writes = new Set<{ readonly startMs: number }>();
+  let writtenMs: number | undefined;
+  const call: CallApi = (request) => {
+    if (request.method !== 'PUT' && request.method !== 'DELETE') return gated(request);
+    const write = { startMs: env.clock.monotonicMs() };
+    writes.add(write);
+    return gated(request).finally(() => {
+      writes.delete(write);
+      writtenMs = env.clock.monotonicMs();
+    });
+  };
+  const isWriteLate = () =>
+    [...writes].some(({ startMs }) => env.clock.monotonicMs() - startMs > LATE_WRITE_MS);
+  /** A polled watch would contradict the notice about a write. A bulk write causes one read, at its end. */
+  const showWrites = () => {
+    if (writtenMs === undefined || writes.size > 0) return;
+    writtenMs = undefined;
+    for (const [order, live] of blockable) if (!blocking.has(order)) live.reread();
+  };
+
   const freshness = () =>
     freshnessOf([...open].flatMap(([live, { isConfiguration }]) => (isConfiguration ? [] : live)));
   const listeners = new Set<() => void>();
   const isPartial = () => partial.size > 0;
-  let reported = '';
+  let reported = ',false,false';
   const report = () => {
-    const state = (freshness().lag ?? '') + (isPartial() ? ' partial' : '');
+    const state = [freshness().lag, isPartial(), isWriteLate()].join();
     if (state === reported) return;
     reported = state;
     for (const changed of listeners) changed();
   };
-  const stopMonitoring = monitorTab(env, report, () => {
+  const onTick = () => {
+    showWrites();
+    report();
+  };
+  const stopMonitoring = monitorTab(env, onTick, () => {
     for (const live of open.keys()) live.interrupt();
     report();
   });
@@ -113,7 +142,7 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
       request: { withoutLeader: 'stale', ...request },
       read: (response) => {
         remember(key, response);
-        if (response.index !== undefined && !blockable.has(order)) {
+        if (response.index !== undefined && !request.isPolled && !blockable.has(order)) {
           blockable.set(order, live);
           releaseConnections();
         }
@@ -162,6 +191,11 @@ export function createWatches(send: CallApi, env: Env, cache: ResponseCache = ne
     watch,
     freshness,
     isPartial,
+    isWriteLate,
+    invalidate() {
+      cache.clear();
+      for (const [live, { isPolled, isProbe }] of open) if (!isPolled && !isProbe) live.reread();
+    },
     onLag(changed) {
       listeners.add(changed);
       return () => listeners.delete(changed);

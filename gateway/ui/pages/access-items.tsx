@@ -1,41 +1,32 @@
 /** The detail pages for a token, policy or role. */
 
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
-import { readPolicy, readRole, readToken } from '../acl/acl.ts';
-import { AclForm, type AclKind } from '../acl/acl-form.tsx';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { type Policy, readPolicy, readRole, readToken } from '../acl/acl.ts';
+import type { AclKind } from '../acl/acl-edit.ts';
+import { AclForm, useAclDraft } from '../acl/acl-form.tsx';
 import { Explain } from '../acl/explain.tsx';
 import { GrantLinks } from '../acl/grants.tsx';
 import { IfAllowed, writing } from '../acl/permissions.tsx';
 import { parseJson } from '../api.ts';
+import { ConfirmButton } from '../components/confirmation.tsx';
 import { Copy } from '../components/copy.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { Scroll } from '../components/scroll.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
+import { capitalized } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
-import { type Fields, record, records } from '../model.ts';
+import { type Fields, record, records, text } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 import { Expiry, Holders } from './access-lists.tsx';
 
 export function TokenPage({ accessor }: { accessor: string }) {
-  const { dc } = useScope();
-  const path = `/v1/acl/token/${encodeURIComponent(accessor)}`;
-  const live = useLive({ path, query: { dc, expanded: true } }, (response) => {
-    const row = record(parseJson(response));
-    return { row, token: readToken(row), policies: records(row.ExpandedPolicies).map(readPolicy) };
-  });
   return (
-    <>
-      <BackLink to="tokens">Tokens</BackLink>
-      <Loaded live={live}>
-        {({ policies, row, token }) => (
-          <Item
-            kind="token"
-            path={path}
-            title={token.user || token.description || accessor}
-            row={row}
-            refresh={live.refresh}
-          >
+    <Item kind="token" id={accessor}>
+      {(row) => {
+        const token = readToken(row);
+        return (
+          <>
             <Facts
               facts={[
                 ['Accessor', <Copy key="accessor" text={token.accessor} />],
@@ -48,6 +39,7 @@ export function TokenPage({ accessor }: { accessor: string }) {
                   ),
                 ],
                 ['Grants', <GrantLinks key="grants" {...token} />],
+                ['Scope', row.Local === true ? 'local to its datacenter' : 'global'],
                 [
                   'Created',
                   <span key="created">
@@ -59,62 +51,54 @@ export function TokenPage({ accessor }: { accessor: string }) {
             />
             <h2>Check permissions</h2>
             <Explain accessor={token.accessor} />
-            {policies.map(({ name, rules }) => (
-              <section key={name}>
-                <h2>{name.startsWith('synthetic-policy-') ? 'Identity policy' : name}</h2>
-                <Rules text={rules} />
-              </section>
-            ))}
-          </Item>
-        )}
-      </Loaded>
-    </>
+            {records(row.ExpandedPolicies)
+              .map(readExpandedPolicy)
+              .map((policy) => (
+                <section key={`${policy.id} ${policy.datacenters}`}>
+                  <h2>{policy.name}</h2>
+                  <Rules {...policy} />
+                </section>
+              ))}
+          </>
+        );
+      }}
+    </Item>
   );
 }
 
+/** The name of an identity's policy is hundreds of digits. */
+function readExpandedPolicy(row: Fields): Policy {
+  const policy = readPolicy(row);
+  return policy.name.startsWith('synthetic-policy-')
+    ? { ...policy, name: capitalized(policy.description) }
+    : policy;
+}
+
 export function PolicyPage({ id }: { id: string }) {
-  const { dc } = useScope();
-  const path = `/v1/acl/policy/${encodeURIComponent(id)}`;
-  const live = useLive({ path, query: { dc } }, (response) => record(parseJson(response)));
   return (
-    <>
-      <BackLink to="policies">Policies</BackLink>
-      <Loaded live={live}>
-        {(row) => {
-          const { description, name, rules } = readPolicy(row);
-          return (
-            <Item kind="policy" path={path} title={name} row={row} refresh={live.refresh}>
-              <p>{description}</p>
-              <Rules text={rules} />
-              <Holders of="policy" id={id} />
-            </Item>
-          );
-        }}
-      </Loaded>
-    </>
+    <Item kind="policy" id={id}>
+      {(row) => (
+        <>
+          <p>{text(row.Description)}</p>
+          <Rules {...readPolicy(row)} />
+          <Holders of="policy" id={id} />
+        </>
+      )}
+    </Item>
   );
 }
 
 export function RolePage({ id }: { id: string }) {
-  const { dc } = useScope();
-  const path = `/v1/acl/role/${encodeURIComponent(id)}`;
-  const live = useLive({ path, query: { dc } }, (response) => record(parseJson(response)));
   return (
-    <>
-      <BackLink to="roles">Roles</BackLink>
-      <Loaded live={live}>
-        {(row) => {
-          const role = readRole(row);
-          return (
-            <Item kind="role" path={path} title={role.name} row={row} refresh={live.refresh}>
-              <p>{role.description}</p>
-              <GrantLinks {...role} />
-              <Holders of="role" id={id} />
-            </Item>
-          );
-        }}
-      </Loaded>
-    </>
+    <Item kind="role" id={id}>
+      {(row) => (
+        <>
+          <p>{text(row.Description)}</p>
+          <GrantLinks {...readRole(row)} />
+          <Holders of="role" id={id} />
+        </>
+      )}
+    </Item>
   );
 }
 
@@ -127,14 +111,14 @@ const LISTS: Readonly<Record<AclKind, string>> = {
 /** The page that creates a token, policy or role. */
 export function NewItem({ kind }: { kind: AclKind }) {
   const { go, href } = useScope();
-  const list = LISTS[kind];
   return (
     <>
       <PageHead title={`New ${kind}`} />
       <AclForm
         kind={kind}
-        onSaved={(id) => go(href('acls', list, id), true)}
-        onCancel={() => go(href('acls', list), true)}
+        id=""
+        stored={{}}
+        onDone={(id) => go(href('acls', LISTS[kind], ...(id ? [id] : [])), true)}
       />
     </>
   );
@@ -142,101 +126,115 @@ export function NewItem({ kind }: { kind: AclKind }) {
 
 interface ItemProps {
   readonly kind: AclKind;
-  readonly path: string;
-  readonly title: string;
-  /** The object as returned by the API. Empty if it does not exist. */
-  readonly row: Fields;
-  readonly refresh: () => void;
-  readonly children: ComponentChildren;
+  readonly id: string;
+  readonly children: (row: Fields) => ComponentChildren;
 }
 
-/** Shows an object's details or its edit form. */
-function Item({ kind, path, title, row, refresh, children }: ItemProps) {
-  const [isEditing, setEditing] = useState(false);
-  if (Object.keys(row).length === 0)
-    return (
-      <>
-        <PageHead title="Not found" />
-        <EmptyState title={`There is no such ${kind}`}>It may have been deleted.</EmptyState>
-      </>
-    );
-  const leave = () => setEditing(false);
+/** Shows an object's details or its form. A draft stays reachable although its object is not. */
+function Item({ kind, id, children }: ItemProps) {
+  const { dc, href } = useScope();
+  const path = `/v1/acl/${kind}/${encodeURIComponent(id)}`;
+  const live = useLive({ path, query: { dc, expanded: kind === 'token' || undefined } }, (response) =>
+    record(parseJson(response)),
+  );
+  const [draft] = useAclDraft(kind, id);
+  const [wantsForm, setWantsForm] = useState(false);
+  const row = draft?.base ?? live.value ?? {};
+  const exists = Object.keys(row).length > 0;
+  const isEditing = exists && (wantsForm || draft !== undefined);
+  const title = text(row.User) || text(row.Name) || text(row.Description) || id;
+  // The focused button has been removed, or the heading was missing when the navigation moved the focus.
+  const up = useRef<HTMLParagraphElement>(null);
+  useLayoutEffect(() => {
+    const page = up.current?.ownerDocument;
+    if (page?.activeElement === page?.body) page?.querySelector('h1')?.focus();
+  }, [exists, isEditing]);
+  const onDone = () => {
+    setWantsForm(false);
+    live.refresh();
+  };
   return (
     <>
-      <PageHead title={title}>
-        {!isEditing && (
-          <IfAllowed to={writing('acl')}>
-            <div class="actions">
-              <button type="button" onClick={() => setEditing(true)}>
-                Edit
-              </button>
-              <Delete path={path} what={`${kind} ${title}`} list={LISTS[kind]} />
-            </div>
-          </IfAllowed>
-        )}
-      </PageHead>
+      <p class="up" ref={up}>
+        <a href={href('acls', LISTS[kind])}>‹ {capitalized(LISTS[kind])}</a>
+      </p>
+      {exists && (
+        <PageHead title={title}>
+          {!isEditing && (
+            <IfAllowed to={writing('acl')}>
+              <div class="actions">
+                <button type="button" onClick={() => setWantsForm(true)}>
+                  Edit
+                </button>
+                <Delete kind={kind} id={id} title={title} row={row} />
+              </div>
+            </IfAllowed>
+          )}
+        </PageHead>
+      )}
       {isEditing ? (
-        <AclForm
-          kind={kind}
-          stored={row}
-          onCancel={leave}
-          onSaved={() => {
-            leave();
-            refresh();
-          }}
-        />
+        <AclForm kind={kind} id={id} stored={row} onDone={onDone} />
       ) : (
-        children
+        <Loaded live={live}>
+          {() =>
+            exists ? (
+              children(row)
+            ) : (
+              <>
+                <PageHead title="Not found" />
+                <EmptyState title={`There is no such ${kind}`}>It may have been deleted.</EmptyState>
+              </>
+            )
+          }
+        </Loaded>
       )}
     </>
   );
 }
 
-function BackLink({ to, children }: { to: string; children: string }) {
-  const { href } = useScope();
+function Rules({ datacenters, name, rules }: Policy) {
+  const { dc } = useScope();
   return (
-    <p class="up">
-      <a href={href('acls', to)}>‹ {children}</a>
-    </p>
+    <>
+      {datacenters.length > 0 && (
+        <p class={datacenters.includes(dc) ? 'quiet' : 'note warning'}>
+          These rules apply only in {datacenters.join(', ')}
+          {!datacenters.includes(dc) && `, not in ${dc}`}.
+        </p>
+      )}
+      <Scroll label={`Rules of ${name}`}>
+        <pre>{rules.trim() || 'No rules'}</pre>
+      </Scroll>
+    </>
   );
 }
 
-function Rules({ text }: { text: string }) {
-  return (
-    <Scroll label="Rules">
-      <pre>{text.trim() || 'No rules'}</pre>
-    </Scroll>
-  );
-}
+/** The IDs of the built-in policies and the anonymous token. */
+const BUILT_IN = /^0{8}-0{4}-0{4}-0{4}-0{11}[12]$/;
 
-interface DeleteProps {
-  readonly path: string;
-  readonly what: string;
-  /** The list page to open after the deletion. */
-  readonly list: string;
-}
-
-function Delete({ path, what, list }: DeleteProps) {
-  const { announce, call, confirm, dc, go, href } = useScope();
+function Delete({ kind, id, title, row }: Omit<ItemProps, 'children'> & { title: string; row: Fields }) {
+  const { announce, call, dc, go, href, visit } = useScope();
   const [failure, setFailure] = useState<unknown>();
   const withUndo = useUndoOffer();
+  if (BUILT_IN.test(id)) return <span class="quiet">Built in</span>;
+  if (row.SecretID === visit.token) return <span class="quiet">You are signed in with this token</span>;
   const remove = async () => {
-    await call({ method: 'DELETE', path, query: { dc } });
-    go(href('acls', list), true);
-    return `Deleted ${what}`;
-  };
-  const kind = /^\/v1\/acl\/(policy|role)\//.exec(path)?.[1];
-  const act = () => void (kind ? withUndo({ kind }, remove) : remove().then(announce)).catch(setFailure);
-  const confirmation = {
-    title: `Delete the ${what}?`,
-    text: 'Clients that depend on it lose its permissions immediately.',
+    await call({ method: 'DELETE', path: `/v1/acl/${kind}/${encodeURIComponent(id)}`, query: { dc } });
+    go(href('acls', LISTS[kind]), true);
+    return `Deleted ${kind} ${title}`;
   };
   return (
     <>
       <WriteFailure error={failure} />
-      <button class="danger" type="button" onClick={() => confirm({ ...confirmation, verb: 'Delete', act })}>
-        Delete
-      </button>
+      <ConfirmButton
+        title={`Delete the ${kind} ${title}?`}
+        text="Clients that depend on it lose its permissions immediately."
+        verb="Delete"
+        version={text(row.Hash)}
+        act={() =>
+          void (kind === 'token' ? remove().then(announce) : withUndo({ kind }, remove)).catch(setFailure)
+        }
+      />
     </>
   );
 }

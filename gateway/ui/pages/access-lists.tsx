@@ -56,7 +56,6 @@ export function Policies() {
     {
       title: 'Datacenters',
       width: '20%',
-      class: 'aside',
       cell: ({ datacenters }) => datacenters.join(', ') || <span class="quiet">all</span>,
     },
   ];

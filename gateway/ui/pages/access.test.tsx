@@ -76,42 +76,52 @@ test('the policy page lists linked tokens and deletes after confirmation', async
   expect(page.calls).toEqual([]);
   await page.confirm();
   expect(page.calls.at(-1)).toMatchObject({ method: 'DELETE', path: '/v1/acl/policy/p-1' });
-  expect(page.journal.slice(1)).toEqual(['go /ui/dc1/acls/policies', 'Deleted policy deploy']);
+  expect(page.journal).toEqual(['go /ui/dc1/acls/policies', 'Deleted policy deploy']);
 });
 
-const sent = (page: Awaited<ReturnType<typeof showPage>>) => {
-  const [{ body, method, path } = { path: '' }] = page.calls;
-  return [`${method} ${path}`, JSON.parse(new TextDecoder().decode(body))];
-};
-
-test('editing a token preserves fields that the form does not show', async () => {
-  const page = await showPage(<Access parts={['tokens', 'a-1']} />);
-  const identities = [{ ServiceName: 'web', Datacenters: ['dc1'] }, { ServiceName: 'api' }];
-  await page.respond('/v1/acl/token/a-1', {
-    ...token,
-    Local: true,
-    Hash: 'x',
-    ServiceIdentities: identities,
+test.each([
+  ['policies', 'policy', '00000000-0000-0000-0000-000000000001', 'Built in'],
+  ['tokens', 'token', '00000000-0000-0000-0000-000000000002', 'Built in'],
+  ['tokens', 'token', 'own', 'You are signed in with this token'],
+])('offers no deletion that the servers refuse: %s %s %s', async (list, kind, id, reason) => {
+  const page = await showPage(<Access parts={[list, id]} />);
+  await page.respond(`/v1/acl/${kind}/${id}`, {
+    ID: id,
+    SecretID: id === 'own' ? page.visit.token : 'other',
   });
-  await page.press('Edit');
-  await page.type('.acl-form label input', 'Builds');
-  await page.press('deploy ✕');
-  await page.submit();
-  expect(sent(page)).toEqual([
-    'PUT /v1/acl/token/a-1',
-    {
-      AccessorID: 'a-1',
-      SecretID: 's-1',
-      Description: 'Builds',
-      Local: true,
-      Policies: [],
-      Roles: [],
-      ServiceIdentities: identities,
-    },
-  ]);
-  expect(page.journal).toEqual(['Saved Builds', 'refresh /v1/acl/token/a-1']);
-  expect(page.text()).toContain('Check permissions');
+  expect(page.text()).toContain(`Edit ${reason}`);
 });
+
+test("a policy's page and form show its datacenters, and a draft outlasts the policy", async () => {
+  const page = await showPage(<Access parts={['policies', 'p-1']} />);
+  await page.respond('/v1/acl/policy/p-1', { ...policy, Datacenters: ['dc2', 'dc3'] });
+  expect(page.text()).toContain('These rules apply only in dc2, dc3, not in dc1.');
+  await page.press('Edit');
+  expect(page.find('[name=Datacenters]').value).toBe('dc2, dc3');
+  await page.type('#rules', 'typed');
+  await page.respond('/v1/acl/policy/p-1', undefined);
+  expect(page.find('#rules').value).toBe('typed');
+  await page.press('Cancel');
+  expect([page.text(), page.visit.hasUnsavedWork]).toEqual([
+    expect.stringContaining('no such policy'),
+    false,
+  ]);
+});
+
+test('an invalid rule is reported in plain words', async () => {
+  const page = await showPage(<Access parts={['policies', 'create']} />);
+  page.nextResponse = new ApiError(
+    500,
+    'rpc error making call: Invalid key policy: &acl.KeyRule{Prefix:"a", Policy:"wrte"}',
+  );
+  await page.submit();
+  expect(page.text()).toContain('Not saved The key rule for "a" has no valid access level.');
+});
+
+const sent = ({ calls: [{ body, method, path }] }) => [
+  `${method} ${path}`,
+  JSON.parse(new TextDecoder().decode(body)),
+];
 
 test('creates a policy or shows the error', async () => {
   const page = await showPage(<Access parts={['policies', 'create']} />);
@@ -122,9 +132,6 @@ test('creates a policy or shows the error', async () => {
   expect(page.text()).toContain('already exists');
   page.nextResponse = responseOf({ ID: 'p-2' });
   await page.submit();
-  expect(sent(page)).toEqual([
-    'PUT /v1/acl/policy',
-    { Name: 'keys', Description: '', Rules: 'key "a" { policy = "read" }' },
-  ]);
+  expect(sent(page)).toEqual(['PUT /v1/acl/policy', { Name: 'keys', Rules: 'key "a" { policy = "read" }' }]);
   expect(page.journal).toEqual(['Saved keys', 'go /ui/dc1/acls/policies/p-2']);
 });

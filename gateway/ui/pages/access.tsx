@@ -1,7 +1,7 @@
 /** The ACL section: tokens, policies, roles, auth methods, binding rules and permission checks. URLs match Consul's. */
 
 import type { ComponentChildren } from 'preact';
-import type { AclKind } from '../acl/acl-form.tsx';
+import type { AclKind } from '../acl/acl-edit.ts';
 import { Explain } from '../acl/explain.tsx';
 import { IfAllowed, writing } from '../acl/permissions.tsx';
 import { PageHead } from '../components/parts.tsx';

@@ -71,6 +71,7 @@ interface FoundProps {
 
 function Found({ typed, pages, leave }: FoundProps) {
   const { dc } = useScope();
+  const hasAcls = useHasAcls();
   const query = { dc };
   const services = useLive({ path: '/v1/catalog/services', query }, (response) =>
     Object.keys(parseJson(response) ?? {}).map(
@@ -126,7 +127,7 @@ function Found({ typed, pages, leave }: FoundProps) {
   };
   const nothing = Object.values(unread).some(errorUnlessUnsupported)
     ? 'No results in what could be read.'
-    : 'No results.';
+    : `No results${hasAcls ? ' among what your token may read' : ''}.`;
   return (
     <>
       <Targets found={found} leave={leave} />

@@ -1,18 +1,19 @@
 /** The layout around every page: navigation, datacenter selector, outage banner, account and theme buttons. */
 
-import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useEffect, useMemo, useReducer, useRef } from 'preact/hooks';
 import { useHasAcls } from '../acl/acl.ts';
 import { Permissions, PermissionsContext } from '../acl/permissions.tsx';
 import { addressPath } from '../address.ts';
 import { parseJson } from '../api.ts';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { Connection, PartialView } from '../live/connection.tsx';
+import { PermissionWatch } from '../live/permission-watch.ts';
 import type { Watches } from '../live/watches.ts';
 import { stringList } from '../model.ts';
 import { ROUTES, routesFor } from '../routes.ts';
 import { useLive, useScope } from '../scope.ts';
 import type { SessionState } from '../sign-in/session.ts';
-import { AccountButton } from '../sign-in/views.tsx';
+import { AccountButton, ExpiryWarning } from '../sign-in/views.tsx';
 import { switchTheme } from './theme.ts';
 
 export interface ShellProps {
@@ -33,7 +34,15 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
   const datacenters = useLive({ path: '/v1/catalog/datacenters', isConfiguration: true }, (response) =>
     stringList(parseJson(response)),
   );
-  const permissions = useMemo(() => new Permissions(call, clock), [call, clock]);
+  const remote = datacenters.value?.includes(dc, 1) ? dc : undefined;
+  const [epoch, nextEpoch] = useReducer((count: number) => count + 1, 0);
+  const permissions = useMemo(() => new Permissions(call, clock), [call, clock, epoch]);
+  const onPermissionChange = () => {
+    watches.invalidate();
+    nextEpoch(undefined);
+  };
+  // The servers do not know an agent's recovery token.
+  const hasStoredToken = hasAcls === true && !('account' in session && session.account?.accessor === '');
   const isLoading =
     hasAcls === undefined || (hasAcls && (datacenters.value ?? datacenters.error) === undefined);
   const ownPermissions = hasAcls && datacenters.value?.[0] === dc ? permissions : undefined;
@@ -82,10 +91,12 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
             <span class="unseen">Toggle theme</span>
           </button>
         </div>
-        <Connection watches={watches} remote={datacenters.value?.includes(dc, 1) ? dc : undefined} />
+        <Connection watches={watches} remote={remote} />
+        {hasStoredToken && <PermissionWatch key={remote} remote={remote} onChange={onPermissionChange} />}
       </header>
       <main id="main" tabIndex={-1}>
         <PartialView watches={watches} />
+        {session.kind === 'signed-in' && session.account && <ExpiryWarning account={session.account} />}
         {lacksDatacenter ? (
           <Loaded live={datacenters}>
             {([local = 'dc1']) => (

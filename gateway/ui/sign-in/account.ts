@@ -4,7 +4,10 @@ import { AUTHORIZE, readToken, type Token } from '../acl/acl.ts';
 import { ApiError, type CallApi, parseJson, postJson } from '../api.ts';
 import { record, records } from '../model.ts';
 
-export type Account = Pick<Token, 'description' | 'accessor' | 'endsMs' | 'subject' | 'user'>;
+export interface Account extends Pick<Token, 'accessor' | 'description' | 'endsMs' | 'user'> {
+  /** Identifies the person of a single sign-on in this browser. Unlike `user`, nobody else can take it. */
+  readonly subject?: string | undefined;
+}
 
 const SELF = '/v1/acl/token/self';
 const RECOVERY: Account = readToken({ Description: 'Agent recovery token' });
@@ -26,6 +29,14 @@ export async function accountOf(call: CallApi): Promise<Account | null> {
 /** Asks the leader, because followers and agents' caches still accept a token just after its end. Never rejects. */
 export async function hasEnded(call: CallApi, account: Account): Promise<boolean> {
   return account !== RECOVERY && call({ path: SELF }).then(() => false, isUnknownToken);
+}
+
+/** Like `hasEnded`, it asks the leader, and no response is no evidence. */
+export function isValid(call: CallApi): Promise<boolean> {
+  return call({ path: SELF }).then(
+    ({ isFound }) => isFound,
+    () => false,
+  );
 }
 
 export function isUnknownToken(error: unknown): boolean {

@@ -6,6 +6,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { type CallApi, parseJson } from '../api.ts';
 import { records, text } from '../model.ts';
 import { isUnknownToken } from './account.ts';
+import { followsSignOut } from './oidc.ts';
 import type { SignIn } from './use-session.ts';
 
 interface Method {
@@ -16,16 +17,17 @@ interface Method {
 interface SignInFormProps {
   readonly signIn: SignIn;
   readonly onSignedIn?: () => void;
+  readonly keepsDrafts?: boolean;
   /** Precedes the buttons. */
   readonly children: ComponentChildren;
 }
 
-export function SignInForm({ signIn, onSignedIn, children }: SignInFormProps) {
+export function SignInForm({ signIn, onSignedIn, keepsDrafts, children }: SignInFormProps) {
   const { state } = signIn.session;
   const hasExpired = state.kind === 'expired' || (state.kind === 'anonymous' && state.hasExpired);
   const problem = signIn.failure || (hasExpired ? 'Your sign-in has expired.' : '');
-  // The account that the provider remembers is signed in or was refused, so every login asks for another.
-  const isSwitching = signIn.failure !== '' || state.kind === 'signed-in';
+  // The account that the provider remembers is signed in, was refused or has signed out, so every login asks for another.
+  const isSwitching = signIn.failure !== '' || state.kind === 'signed-in' || followsSignOut();
   const [methods, setMethods] = useState<readonly Method[] | Error>();
   const [failure, setFailure] = useState<string>();
   const [token, setToken] = useState('');
@@ -54,7 +56,7 @@ export function SignInForm({ signIn, onSignedIn, children }: SignInFormProps) {
       class="sign-in-form"
       onSubmit={(event) => {
         event.preventDefault();
-        if (!isBusy) attempt(signIn.withToken(token.trim(), isKept).then(onSignedIn));
+        if (!isBusy) attempt(signIn.withToken(token.trim(), isKept, keepsDrafts).then(onSignedIn));
       }}
     >
       {shownFailure !== '' && (

@@ -8,6 +8,12 @@ import { readStorage, writeStorage } from '../storage.ts';
 const CALLBACK = 'oidc/callback';
 const PENDING_KEY = 'proconsul.oidc';
 
+const SIGNED_OUT_KEY = 'proconsul.signed-out';
+
+/** The provider's session outlasts a sign-out, and would sign the next person in as the last one. */
+export const rememberSignOut = (): void => writeStorage('localStorage', SIGNED_OUT_KEY, 'true');
+export const followsSignOut = (): boolean => readStorage('localStorage', SIGNED_OUT_KEY) !== '';
+
 export interface LoginChoice {
   readonly AuthMethod: string;
   readonly isKept: boolean;
@@ -56,7 +62,10 @@ export async function beginOidc(
   }
 }
 
-export type OidcResult = Pick<PendingLogin, 'isKept' | 'isPopup'> & { readonly token: string };
+export type OidcResult = Pick<PendingLogin, 'isKept' | 'isPopup'> & {
+  readonly token: string;
+  readonly subject: string;
+};
 
 /**
  * Completes a login if this page is the provider's redirect. The address changes synchronously, to the page that the
@@ -85,5 +94,7 @@ async function redeem(
   if (refusal !== '') throw new Error(`The identity provider responded with ${refusal}`);
   const { AuthMethod, ClientNonce } = pending;
   const body = { AuthMethod, ClientNonce, State: query.get('state'), Code: query.get('code') };
-  return { ...pending, token: text(record(await postJson(call, '/v1/acl/oidc/callback', body)).SecretID) };
+  const { SecretID, Subject } = record(await postJson(call, '/v1/acl/oidc/callback', body));
+  writeStorage('localStorage', SIGNED_OUT_KEY, '');
+  return { ...pending, token: text(SecretID), subject: text(Subject) };
 }

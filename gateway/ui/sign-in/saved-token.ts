@@ -13,15 +13,20 @@ export interface SavedToken {
   read(): string;
   /** Whether a login in this browser created the token. Other programs may be using a pasted one. */
   isOwn(): boolean;
+  /** The subject of that login, if the servers named one. */
+  subject(): string | undefined;
   /** @param token '' removes it @param options `isKept`: whether it outlasts the browser */
-  write(token: string, options?: { readonly isKept: boolean; readonly isOwn?: boolean }): void;
+  write(
+    token: string,
+    options?: { readonly isKept: boolean; readonly isOwn?: boolean; readonly subject?: string },
+  ): void;
   /** Calls `changed` when another tab may have written. */
   watch(changed: () => void): void;
 }
 
 /** A token for one tab, as earlier releases stored it. */
 const TAB_KEY = 'proconsul.token';
-/** Begins the ID of a token that `isOwn`. Base64 has no hyphen. */
+/** Begins the ID of a token that `isOwn`, before its subject and a colon. Base64 has no hyphen. */
 const OWN = 'own-';
 /** A cookie can reach another tab later than the storage event. */
 const COOKIE_WAIT_MS = 250;
@@ -41,10 +46,11 @@ export function savedToken(root: string, { clock, random }: Env): SavedToken {
   return {
     read: () => unsealed() ?? readStorage('sessionStorage', TAB_KEY),
     isOwn: () => readStorage('localStorage', key).startsWith(OWN) && unsealed() !== undefined,
-    write(token, { isKept, isOwn } = { isKept: false }) {
+    subject: () => /^own-([\w-]+):/.exec(readStorage('localStorage', key))?.[1],
+    write(token, { isKept, isOwn, subject = '' } = { isKept: false }) {
       const bytes = new TextEncoder().encode(token);
       const pad = random.bytes(bytes.length);
-      const id = (isOwn ? OWN : '') + base64FromBytes(random.bytes(6));
+      const id = (isOwn ? `${OWN}${subject}:` : '') + base64FromBytes(random.bytes(6));
       const [sealed, padText] = [xor(bytes, pad), pad].map(base64FromBytes);
       const value = token === '' || isKept ? '; Max-Age=0' : `${id}.${padText}`;
       // biome-ignore lint/suspicious/noDocumentCookie: the Cookie Store API needs HTTPS.

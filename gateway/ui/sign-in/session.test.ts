@@ -16,35 +16,38 @@ async function signedIn() {
     if ((token !== '' && !valid.has(token)) || request.query?.dc) throw new ApiError(403, 'ACL not found');
     if (request.method === 'PUT') world.writes.push(token);
     if (request.path === '/v1/acl/logout') valid.delete(token);
-    const account = { User: 'Ada', Subject: token.slice(0, 3), AuthMethod: 'sso' };
+    const account = { User: 'Ada', AuthMethod: 'sso' };
     return { isFound: true, text: JSON.stringify(account) };
   };
   const saved = {
     read: () => world.saved,
     isOwn: () => world.isOwn,
+    subject: () => world.saved.slice(0, 3),
     write: (token, { isOwn = false } = {}) => Object.assign(world, { saved: token, isOwn }),
     watch: (onStorage) => Object.assign(world, { onStorage }),
   };
+  const { clock } = simulatedEnv(1);
   const session = new Session({
     callWith,
     saved,
-    clock: simulatedEnv(1).clock,
+    clock,
     onChange: () => undefined,
     onLeftover: (error) => Object.assign(world, { leftover: error.message }),
   });
   await session.start();
-  return { session, world };
+  const signInElsewhere = (token) => Object.assign(world, { saved: token }).onStorage();
+  return { clock, session, signInElsewhere, world };
 }
 
 test('a write with an expired token waits, and is sent once when the same person signs in', async () => {
-  const { session, world } = await signedIn();
+  const { session, signInElsewhere, world } = await signedIn();
   const { call } = session.visit;
   world.valid.delete('ada1');
   world.cached = 'ada1';
   const write = call(WRITE);
   await expect.poll(() => session.state.kind).toBe('expired');
   await expect(session.signIn('wrong', false)).rejects.toThrow('ACL not found');
-  await session.signIn('ada2', false);
+  signInElsewhere('ada2');
   await write;
   expect([world.writes, session.visit.call]).toEqual([['ada2'], call]);
 });
@@ -57,6 +60,46 @@ test("a waiting write is never sent with another person's token", async () => {
   await session.signIn('bob1', false);
   await refused;
   expect(world.writes).toEqual([]);
+});
+
+test('a write that has waited for minutes is not sent, and its author is told', async () => {
+  const { clock, session, signInElsewhere, world } = await signedIn();
+  const { visit } = session;
+  visit.setDraft('a', {});
+  world.valid.delete('ada1');
+  const refused = expect(visit.call(WRITE)).rejects.toThrow('The sign-in has ended');
+  await expect.poll(() => session.state.kind).toBe('expired');
+  await clock.advanceAsync(180_000);
+  await refused;
+  signInElsewhere('ada2');
+  await expect.poll(() => session.state.kind).toBe('signed-in');
+  expect([world.writes, session.visit.drafts.size]).toEqual([[], 1]);
+  expect(session.visit.notice.text).toContain('not applied');
+});
+
+test('a token that only seemed to have ended continues its visit', async () => {
+  const { clock, session, world } = await signedIn();
+  world.valid.delete('ada1');
+  const write = session.visit.call(WRITE);
+  await expect.poll(() => session.state.kind).toBe('expired');
+  world.valid.add('ada1');
+  await clock.advanceAsync(15_000);
+  await write;
+  expect([world.writes, session.state.kind]).toEqual([['ada1'], 'signed-in']);
+});
+
+test('an ended visit sends nothing, although its token is valid, and hands no hidden draft over', async () => {
+  const { session, world } = await signedIn();
+  await session.signIn('ada2', false);
+  const { call } = session.visit;
+  await session.signIn('bob1', false);
+  await expect(call(WRITE)).rejects.toThrow('The sign-in has ended');
+  session.visit.setDraft('a', {});
+  world.valid.delete('bob1');
+  session.visit.call(WRITE).catch(() => undefined);
+  await expect.poll(() => session.state.kind).toBe('expired');
+  await session.signIn('ada2', false, true);
+  expect([world.writes, session.visit.drafts.size]).toEqual([[], 0]);
 });
 
 test('a tab that has missed the expiry keeps its pages when another tab signs in', async () => {

@@ -1,9 +1,9 @@
 /** The tab's sign-in: its token, whose it is, and what happens to requests when it expires. */
 
-import type { Clock } from '../../../shared/env.ts';
+import { type Clock, sleep } from '../../../shared/env.ts';
 import { ApiError, type CallApi } from '../api.ts';
 import { Visit } from '../visit.ts';
-import { type Account, accountOf, hasEnded, isUnknownToken, seesNothing } from './account.ts';
+import { type Account, accountOf, hasEnded, isUnknownToken, isValid, seesNothing } from './account.ts';
 import type { SavedToken } from './saved-token.ts';
 
 export type SessionState =
@@ -26,6 +26,9 @@ export interface SessionOptions {
 /** Pages have their own loading and error states, so they do not wait longer for the first check. */
 const LOADING_MS = 3000;
 const RETRY_MS = 5000;
+/** How long requests wait for the same person. Later, a confirmed write may no longer do what they confirmed. */
+const RENEWAL_MS = 120_000;
+const RECHECK_MS = 15_000;
 
 /** Invariant: `visit` is suspended exactly in the state `expired`, and only one person's tokens ever enter it. */
 export class Session {
@@ -45,14 +48,17 @@ export class Session {
     return this.#adopt(saved.read());
   }
 
-  /** @throws ApiError unless the token is valid */
-  async signIn(token: string, isKept: boolean): Promise<void> {
+  /**
+   * @param keepsDrafts hands the drafts to the new visit. Only drafts that are on screen anyway can be handed over.
+   * @throws ApiError unless the token is valid
+   */
+  async signIn(token: string, isKept: boolean, keepsDrafts = false): Promise<void> {
     // `fetch` rejects other characters in a header, as if the agent were unreachable.
     const account = /^[ -~]+$/.test(token) ? await accountOf(this.#options.callWith(token)) : null;
     if (account === null) throw new ApiError(403, 'ACL not found');
     this.#turn++;
     const saving = this.save(token, { isKept });
-    this.#enter(token, { kind: 'signed-in', account });
+    this.#enter(token, { kind: 'signed-in', account }, keepsDrafts && !this.visit.isSuspended);
     await saving;
   }
 
@@ -80,7 +86,8 @@ export class Session {
 
   /** Switches to the saved token. An expired one stays saved, since its removal would sign the other tabs out. */
   async #adopt(token: string, hasExpired = false): Promise<void> {
-    const { callWith, clock } = this.#options;
+    const { callWith, clock, saved } = this.#options;
+    const subject = saved.read() === token && saved.isOwn() ? saved.subject() : undefined;
     const turn = ++this.#turn;
     const anonymous = (isLockedOut: boolean): SessionState => ({
       kind: 'anonymous',
@@ -99,7 +106,7 @@ export class Session {
       if (turn !== this.#turn) return;
       if (typeof found === 'boolean') this.#enter('', anonymous(found));
       else if (found === null) await this.#adopt('', true);
-      else this.#enter(token, { kind: 'signed-in', account: found });
+      else this.#enter(token, { kind: 'signed-in', account: { ...found, subject } });
     } catch (error) {
       showPages();
       const isTemporary = !(error instanceof ApiError) || ![400, 401].includes(error.status);
@@ -110,14 +117,18 @@ export class Session {
     }
   }
 
-  #enter(token: string, state: SessionState): void {
-    const [subject, next] = [this.state, state].map(
-      (each) => ('account' in each && each.account?.subject) || '',
+  #enter(token: string, state: SessionState, keepsDrafts = false): void {
+    const { visit } = this;
+    const [subject, next] = [this.state, state].map((each) =>
+      'account' in each ? each.account?.subject : undefined,
     );
-    if (token === this.visit.token || (subject !== '' && subject === next)) this.visit.resume(token);
+    if (token === visit.token || (subject !== undefined && subject === next)) visit.resume(token);
     else {
-      this.visit.end();
       this.visit = this.#visitOf(token);
+      if (keepsDrafts) for (const draft of visit.drafts) this.visit.setDraft(...draft);
+      else if (visit.hasUnsavedWork)
+        this.visit.announce('The unsaved changes of the previous sign-in were discarded.');
+      visit.end();
     }
     this.state = state;
     this.#options.onChange();
@@ -146,6 +157,20 @@ export class Session {
     visit.suspend();
     this.state = { kind: 'expired', account };
     this.#options.onChange();
+    void this.#awaitRenewal(visit, account);
     return true;
+  }
+
+  /** A token only seems to have ended if it has yet to replicate, and the primary datacenter is unreachable. */
+  async #awaitRenewal(visit: Visit, account: Account): Promise<void> {
+    const { callWith, clock } = this.#options;
+    const { state } = this;
+    for (const endMs = clock.monotonicMs() + RENEWAL_MS; clock.monotonicMs() < endMs; ) {
+      await sleep(clock, RECHECK_MS);
+      const isBack = this.state === state && (await isValid(callWith(visit.token)));
+      if (this.state !== state) return;
+      if (isBack) return this.#enter(visit.token, { kind: 'signed-in', account });
+    }
+    visit.stopWaiting();
   }
 }

@@ -4,7 +4,7 @@ import { useMemo, useReducer, useState } from 'preact/hooks';
 import type { Env } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type CallApi, createApi } from '../api.ts';
-import { beginOidc, completeOidc, type LoginChoice } from './oidc.ts';
+import { beginOidc, completeOidc, type LoginChoice, rememberSignOut } from './oidc.ts';
 import { savedToken } from './saved-token.ts';
 import { Session } from './session.ts';
 
@@ -16,7 +16,7 @@ export interface SignIn {
   readonly isRedeeming: boolean;
   /** Why that login failed, or ''. */
   readonly failure: string;
-  withToken(token: string, isKept: boolean): Promise<void>;
+  withToken(...args: Parameters<Session['signIn']>): Promise<void>;
   withMethod(choice: LoginChoice): Promise<void>;
   signOut(): void;
 }
@@ -29,16 +29,17 @@ export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
     const callWith = (token: string) => createApi(() => token, env.clock, apiPrefix);
     const call = callWith('');
     const announce = (text: string) => session.visit.announce(text);
+    const saved = savedToken(root, env);
     const session = new Session({
       callWith,
-      saved: savedToken(root, env),
+      saved,
       clock: env.clock,
       onChange: () => redraw(undefined),
       onLeftover: (error) => announce(`The previous token stays valid until it expires: ${messageOf(error)}`),
     });
     const login = completeOidc(call, root)?.then(
-      ({ isKept, isPopup, token }) => {
-        void session.save(token, { isKept, isOwn: true }).then(() => isPopup && window.close());
+      ({ isKept, isPopup, subject, token }) => {
+        void session.save(token, { isKept, isOwn: true, subject }).then(() => isPopup && window.close());
       },
       (error: unknown) => setFailure(messageOf(error)),
     );
@@ -47,15 +48,23 @@ export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
       session,
       call,
       isRedeeming: login !== undefined,
-      withToken: (token, isKept) => session.signIn(token, isKept).then(() => setFailure('')),
+      withToken: (...args) => session.signIn(...args).then(() => setFailure('')),
       withMethod: (choice) =>
         beginOidc(call, root, env.random, { ...choice, isPopup: session.state.kind === 'expired' }),
-      signOut: () =>
-        void session.signOut().then(
-          () => announce('Signed out'),
+      signOut() {
+        const isSingleSignOn = saved.isOwn();
+        if (isSingleSignOn) rememberSignOut();
+        session.signOut().then(
+          () =>
+            announce(
+              isSingleSignOn
+                ? 'Signed out here. Your session at the identity provider continues.'
+                : 'Signed out',
+            ),
           (error: unknown) =>
             announce(`Signed out, but the token stays valid until it expires: ${messageOf(error)}`),
-        ),
+        );
+      },
     };
   }, [root, apiPrefix, env]);
   return { ...parts, failure };

@@ -1,6 +1,7 @@
 /** The sign-in page, the account dialog, and the header's button for it. */
 
-import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useNow, useScope, useVisit } from '../scope.ts';
 import type { Account } from './account.ts';
 import { SignInForm } from './form.tsx';
 import type { SessionState } from './session.ts';
@@ -31,7 +32,7 @@ export function SignInPage({ root, signIn }: { root: string; signIn: SignIn }) {
       <SignInForm signIn={signIn}>
         {state.kind === 'expired' && visit.hasUnsavedWork && (
           <p>
-            {state.account.subject === ''
+            {state.account.subject === undefined
               ? 'Signing in with another token discards the unsaved changes.'
               : `Unsaved changes are kept for ${nameOf(state.account)}. Any other sign-in discards them.`}
           </p>
@@ -49,6 +50,7 @@ export function SignInPage({ root, signIn }: { root: string; signIn: SignIn }) {
 export function AccountDialog({ signIn, onClose }: { signIn: SignIn; onClose: () => void }) {
   const { state, visit } = signIn.session;
   const element = useRef<HTMLDialogElement>(null);
+  const [keepsDrafts, setKeepsDrafts] = useState(false);
   const close = () => element.current?.close();
   useLayoutEffect(() => element.current?.showModal(), []);
   const account = 'account' in state ? state.account : undefined;
@@ -62,9 +64,20 @@ export function AccountDialog({ signIn, onClose }: { signIn: SignIn; onClose: ()
         </p>
       )}
       {state.kind === 'signed-in' && <p class="quiet">To change the account, sign in again.</p>}
-      <SignInForm signIn={signIn} onSignedIn={close}>
+      <SignInForm signIn={signIn} onSignedIn={close} keepsDrafts={keepsDrafts}>
         {visit.hasUnsavedWork && (
-          <p class="note warning">You have unsaved changes. Changing the sign-in discards them.</p>
+          <div class="note warning">
+            <p>Changing the sign-in discards your unsaved changes, and stops those in progress.</p>
+            <label class="choice">
+              <input
+                type="checkbox"
+                name="drafts"
+                checked={keepsDrafts}
+                onChange={() => setKeepsDrafts(!keepsDrafts)}
+              />
+              Keep the unsaved changes with the token below
+            </label>
+          </div>
         )}
       </SignInForm>
       <div class="actions">
@@ -88,6 +101,21 @@ export function AccountButton({ state, open }: { state: SessionState; open: () =
     <button class="who" type="button" title={label} onClick={open}>
       <span>{label}</span>
     </button>
+  );
+}
+
+const WARNING_MS = 300_000;
+
+/** No other token continues the visit of a pasted one, so its drafts have to be saved or handed over in time. */
+export function ExpiryWarning({ account: { endsMs, subject } }: { account: Account }) {
+  const { visit } = useScope();
+  const hasUnsavedWork = useVisit(visit, () => visit.hasUnsavedWork);
+  const leftMs = (endsMs ?? Number.POSITIVE_INFINITY) - useNow();
+  if (!hasUnsavedWork || subject !== undefined || leftMs > WARNING_MS) return null;
+  return (
+    <p class="note warning" role="alert">
+      Your token expires within five minutes. Save your changes, or sign in with another token and keep them.
+    </p>
   );
 }
 

@@ -16,7 +16,7 @@ import { type SimulatedClock, simulatedEnv } from '../../../shared/testing/simul
 import { addressPath } from '../address.ts';
 import { AbsenceError, ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
 import type { Live } from '../live/live.ts';
-import { type Confirmation, type Scope, ScopeContext } from '../scope.ts';
+import { type Scope, ScopeContext } from '../scope.ts';
 import { Visit } from '../visit.ts';
 
 interface Watch {
@@ -50,7 +50,7 @@ export interface ShownPage {
   /** Toggles a checkbox, or chooses a select's value. */
   change(selector: string, value?: string): Promise<void>;
   submit(): Promise<void>;
-  /** Accepts the most recent confirmation dialog. */
+  /** Accepts the open confirmation dialog. */
   confirm(): Promise<void>;
   /** A log of the page's calls to its scope. */
   readonly journal: readonly string[];
@@ -69,7 +69,6 @@ export async function showPage(
   const watches = new Set<Watch>();
   const journal: string[] = [];
   const calls: ApiRequest[] = [];
-  let confirmation: Confirmation | undefined;
 
   const change = async (path: string, alter: (watch: Watch) => void) => {
     const found = [...watches].filter(({ request }) => request.path === path);
@@ -127,9 +126,8 @@ export async function showPage(
     submit: () => fire(find('form'), 'submit'),
     confirm: () =>
       settled(() => {
-        const dialog = host.querySelector('dialog');
-        if (dialog === null) confirmation?.act();
-        else dialog.close(dialog.querySelector<HTMLButtonElement>('button:not([value=cancel])')?.value);
+        const dialog = find('dialog') as HTMLDialogElement;
+        dialog.close(dialog.querySelector<HTMLButtonElement>('button:not([value=cancel])')?.value);
       }),
     clock: simulatedEnv(1).clock,
     journal,
@@ -165,10 +163,6 @@ export async function showPage(
     visit: shown.visit,
     clock: shown.clock,
     openTokenDialog: () => journal.push('token'),
-    confirm: (requested) => {
-      confirmation = requested;
-      journal.push(`${requested.title} ${requested.text}`);
-    },
     announce: (text) => journal.push(text),
   };
   function Wrapper({ children }: { children: ComponentChildren }) {

@@ -85,7 +85,7 @@ export const ACL_OPERATIONS = {
   aclTokenUpdate: put(
     '/v1/acl/token/{accessor}',
     'key',
-    'Updates a token. Responds with 409 if the `cas` condition fails.',
+    'Updates a token. Responds with 409 if the `cas` condition fails, which needs protocol level 10.',
     AclToken,
     [...DC, 'cas'],
     {

@@ -69,7 +69,7 @@ export const QUERY_PARAMETERS = {
   by: text('`source` or `destination`.'),
   cached: presence("Allows a response from the agent's cache."),
   cas: uint64(
-    'Check-and-set: applies the change only if this is the current `ModifyIndex`. 0 requires that the object does not exist.',
+    'Check-and-set: applies the change only if this is the current `ModifyIndex`. 0 requires that the object does not exist. For a global ACL object, use its index in the primary datacenter.',
   ),
   connect: bool('Returns mesh-capable instances, such as proxies, for the service.'),
   consistent: presence('Makes the leader verify its leadership before it responds.'),

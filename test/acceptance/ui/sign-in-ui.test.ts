@@ -163,10 +163,10 @@ test('a token that ends asks again and keeps an unsaved form, on Workers under a
   // The provider remembers the person, so its window closes without input.
   await shows('Sign in with Company');
   await page.send('Runtime.evaluate', {
-    expression: `document.querySelector('dialog .primary').click()`,
+    expression: `document.querySelector('.sign-in .primary').click()`,
     userGesture: true,
   });
-  await page.until('the dialog to close', `!document.querySelector('dialog')`);
+  await page.until('the form', `document.querySelector('[name=port]')`);
   expect(await page.evaluate(`document.querySelector('[name=port]').value`)).toBe('8081');
   await page.click('main form .primary');
   await expect
@@ -220,9 +220,7 @@ test('a person switches accounts, is named in the history, and sees no green onc
   await page.open(`${gateway.url}/ui/dc1/`);
   await page.until('green', `${GREEN_COUNT} > 0`);
   await cluster.call(gateway, `acl/token/${(await tokens())[0].AccessorID}`, '', 'DELETE');
-  await press('Close');
-  await page.until('the dialog to close', `!document.querySelector('dialog')`);
-  await shows('Your sign-in has expired. Showing data from');
+  await shows('Your sign-in has expired.');
   expect(await page.evaluate(GREEN_COUNT)).toBe(0);
 
   await page.open('about:blank');

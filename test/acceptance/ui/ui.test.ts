@@ -426,7 +426,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       expect(await violations(page)).toEqual([]);
       await page.click('a[href="/ui/dc1/acls/tokens/00000000-0000-0000-0000-000000000002"]');
       await page.type('.explain [name=name]', 'web');
-      await press('Check');
+      await press('Check in dc1');
       await shows('the default policy applies');
       await page.click('.tags a');
       await shows('key_prefix "" { policy = "deny" }');
@@ -436,11 +436,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await page.click('a[href="/ui/dc1/acls"]');
       await page.click('a[href="/ui/dc1/acls/tokens/create"]');
       await page.type('.acl-form label input', 'Made by hand');
-      await page.until(
-        'a policy to be chosen',
-        `(() => { const list = document.querySelector('.acl-form select'); list.value = 'no-keys';
-          return list.value !== '' && list.dispatchEvent(new Event('change', { bubbles: true })); })()`,
-      );
+      await page.click('.acl-form [value=no-keys]');
       expect(await violations(page)).toEqual([]);
       await press('Create token');
       await shows('Made by hand');

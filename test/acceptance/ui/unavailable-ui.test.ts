@@ -238,6 +238,30 @@ describe.runIf(consul && hasTool('chromium'))('in front of Consul', () => {
     await expect.poll(reason).toBeUndefined();
   });
 
+  test('a token, a policy and a role are created, and saved without undoing a concurrent change', async () => {
+    const { page } = browser;
+    const call = (path: string, body?: unknown) => cluster.call(cluster.servers[0], `acl/${path}`, body);
+    await signIn('management');
+    for (const [kind, list, theirs] of [
+      ['policy', 'policies', { Rules: 'key "a" { policy = "deny" }' }],
+      ['role', 'roles', { ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc1'] }] }],
+      ['token', 'tokens', { Policies: [{ ID: ids.POLICY, Name: 'narrow' }] }],
+    ]) {
+      await visit('management', `acls/${list}/create`, 'Cancel');
+      await page.type('.acl-form label input', `new-${kind}`);
+      await page.press(`Create ${kind}`);
+      await page.press('Edit');
+      await page.type('[name=Description]', 'mine');
+      const path = `${kind}/${await page.evaluate(`location.pathname.split('/').at(-1)`)}`;
+      await call(path, { ...(await call(path)), ...theirs });
+      await page.press('Save');
+      await page.press('Merge changes');
+      await page.press('Save');
+      await page.until('the end of the form', `!document.querySelector('.acl-form')`);
+      expect(await call(path)).toMatchObject({ ...theirs, Description: 'mine' });
+    }
+  });
+
   test('no page threw an error', () => {
     expect(browser.page.consoleErrors.filter((text) => !/status of 40[034]/.test(text))).toEqual([]);
   });

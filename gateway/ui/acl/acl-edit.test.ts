@@ -1,0 +1,113 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { ApiError } from '../api.ts';
+import { responseOf } from '../testing/show-page.tsx';
+import { applyEdit, inputOf, isSameContent, namesIn, rebased } from './acl-edit.ts';
+import { updateObject } from './acl-save.ts';
+
+const name = fc.constantFrom('a', 'b', 'c', 'web', 'dc1', 'dc2');
+const names = fc.uniqueArray(name, { maxLength: 3 });
+const texts = fc.string({ unit: fc.constantFrom('a', ' ', ',', '\r\n', '\n', 'é') });
+const links = names.map((all) => all.map((Name) => ({ ID: `id-${Name}`, Name })));
+const objects = fc.record(
+  {
+    Name: name,
+    Description: texts,
+    Rules: texts,
+    Datacenters: names,
+    Policies: links,
+    Roles: links,
+    ServiceIdentities: fc.array(fc.record({ ServiceName: name, Datacenters: names }), { maxLength: 3 }),
+    NodeIdentities: fc.array(fc.record({ NodeName: name, Datacenter: name }), { maxLength: 2 }),
+    TemplatedPolicies: fc.array(fc.record({ TemplateName: name, Datacenters: names }), { maxLength: 2 }),
+    Local: fc.boolean(),
+    ExpirationTime: fc.constant('2030-01-01T00:00:00Z'),
+    FieldOfALaterRelease: fc.jsonValue(),
+  },
+  { requiredKeys: [] },
+);
+const fields = fc.constantFrom(...Object.keys(inputOf({})).filter((field) => field !== 'ExpirationTTL'));
+const editOf = (base, field, other) => ({
+  base,
+  input: { ...inputOf(base), [field]: inputOf(other)[field] },
+});
+const meaning = (value) =>
+  (typeof value === 'string' ? namesIn(value) : value.map(({ id }) => id)).toSorted();
+
+test('an edit of one field changes that field and nothing else', () => {
+  const property = fc.property(objects, fields, objects, (base, field, other) => {
+    const edit = editOf(base, field, other);
+    const saved = applyEdit(edit, base);
+    expect({ ...saved, [field]: 0 }).toEqual({ ...base, [field]: 0 });
+    if (['Name', 'Description', 'Rules'].includes(field)) expect(saved[field] ?? '').toBe(other[field] ?? '');
+    else expect(meaning(inputOf(saved)[field])).toEqual(meaning(edit.input[field]));
+    // An identity that stays keeps its datacenters, which the form does not show.
+    for (const identity of base.ServiceIdentities ?? [])
+      if (namesIn(edit.input.ServiceIdentities).includes(identity.ServiceName))
+        expect(saved.ServiceIdentities).toContainEqual(identity);
+  });
+  fc.assert(property, { seed: 1, numRuns: 500 });
+});
+
+test('a merge keeps their other fields, and restores no link that they removed', () => {
+  const property = fc.property(objects, fields, objects, objects, (base, field, other, theirs) => {
+    const merged = rebased(editOf(base, field, other), theirs);
+    const saved = applyEdit(merged, merged.base);
+    expect({ ...saved, [field]: 0 }).toEqual({ ...theirs, [field]: 0 });
+    const ids = (row) => meaning(inputOf(row).Policies);
+    const revoked = ids(base).filter((id) => !ids(theirs).includes(id));
+    expect(ids(saved).filter((id) => revoked.includes(id))).toEqual([]);
+  });
+  fc.assert(property, { seed: 1, numRuns: 500 });
+});
+
+test('a link to another policy with the same name is a change, and a renamed policy is none', () => {
+  const linking = (ID, Name) => ({ Policies: [{ ID, Name }] });
+  expect(isSameContent(linking('1', 'a'), linking('2', 'a'))).toBe(false);
+  expect(isSameContent(linking('1', 'a'), linking('1', 'b'))).toBe(true);
+});
+
+const TOKEN = { AccessorID: 't', Description: 'old', ModifyIndex: 7 };
+
+/** Saves a description in dc2. @returns the result and the writes */
+async function save(base, versions, refusals = []) {
+  const writes = [];
+  const call = async ({ method, path, query }) => {
+    if (path === '/v1/acl/replication') return responseOf({ SourceDatacenter: 'dc1' });
+    if (method === undefined) return responseOf({ ...base, ...versions.shift() });
+    writes.push(query);
+    if (refusals.length > 0) throw new ApiError(...refusals.shift());
+    return responseOf(base);
+  };
+  const edit = { base, input: { ...inputOf(base), Description: 'new' } };
+  return [(await updateObject(call, 'dc2', 'token', edit)).kind, ...writes];
+}
+
+test.each([
+  ["uses the primary datacenter's index", TOKEN, [{ ModifyIndex: 9 }], [], ['saved', { dc: 'dc1', cas: 9 }]],
+  ['of a local token stays local', { ...TOKEN, Local: true }, [], [], ['saved', { dc: 'dc2', cas: 7 }]],
+  ['whose response was lost is no conflict', TOKEN, [{ Description: 'new' }], [], ['saved']],
+  [
+    'detects a change between its read and its write',
+    TOKEN,
+    [{}, { NodeIdentities: [{ NodeName: 'n' }] }],
+    [[409, 'index is stale']],
+    ['conflict', { dc: 'dc1', cas: 7 }],
+  ],
+  [
+    'is repeated if only the index has changed',
+    TOKEN,
+    [{}, { ModifyIndex: 8 }],
+    [[409, 'index is stale']],
+    ['saved', { dc: 'dc1', cas: 7 }, { dc: 'dc1', cas: 8 }],
+  ],
+  [
+    'omits cas for an agent that refuses it',
+    TOKEN,
+    [],
+    [[400, 'Invalid query parameter: "cas" has no effect on this endpoint']],
+    ['saved', { dc: 'dc1', cas: 7 }, { dc: 'dc1' }],
+  ],
+])('a save %s', async (_, base, versions, refusals, expected) => {
+  expect(await save(base, versions, refusals)).toEqual(expected);
+});
