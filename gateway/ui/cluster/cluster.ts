@@ -96,7 +96,8 @@ export function readMembers(json: unknown, pool: unknown): Member[] {
 
 export function memberStatus({ state }: Member): Status {
   if (state === 'failed') return 'critical';
-  return state === 'leaving' ? 'warning' : 'passing';
+  if (state === 'leaving') return 'warning';
+  return state === 'alive' ? 'passing' : 'unchecked';
 }
 
 /**

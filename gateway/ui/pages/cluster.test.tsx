@@ -19,8 +19,22 @@ const server = (Name: string, rest: object) => ({
 
 const health = (FailureTolerance: number, ...Servers: object[]) => ({ FailureTolerance, Servers });
 
-test("shows the leader and the followers' replication lag", async () => {
+async function showCluster() {
   const page = await showPage(<Cluster />);
+  await page.respond('/v1/catalog/datacenters', ['dc1']);
+  return page;
+}
+
+test('names a server that autopilot has removed, and does not call it passing', async () => {
+  const page = await showCluster();
+  await page.respond('/v1/operator/autopilot/health', health(0, server('s1', { Leader: true })));
+  await page.respond('/v1/agent/members', [{ Name: 's2', Status: 3, Tags: { role: 'consul' } }]);
+  expect(page.text()).toContain('No longer among the servers: s2.');
+  expect(page.text()).not.toContain('passing s2');
+});
+
+test("shows the leader and the followers' replication lag", async () => {
+  const page = await showCluster();
   const ill = { Healthy: false, LastIndex: 400, LastContact: '-1ns', Voter: false };
   const report = health(
     1,
@@ -40,13 +54,13 @@ test.each([
   [[server('s1', { Leader: true })], 'A single server cannot tolerate a failure'],
   [[server('s1', { Leader: true }), server('s2', {})], 'Another server failure will lose quorum'],
 ])('reports a failure tolerance of zero', async (servers, words) => {
-  const page = await showPage(<Cluster />);
+  const page = await showCluster();
   await page.respond('/v1/operator/autopilot/health', health(0, ...servers));
   expect(page.text()).toContain(words);
 });
 
 test('without operator:read, shows a hint instead of an error and still lists members', async () => {
-  const page = await showPage(<Cluster />);
+  const page = await showCluster();
   await page.fail('/v1/operator/autopilot/health', new ApiError(403, 'Permission denied'));
   expect(page.text()).toContain('Server health could not be read. That requires a token with operator:read');
   expect(page.text()).not.toContain('Permission denied');
@@ -66,7 +80,7 @@ test('without operator:read, shows a hint instead of an error and still lists me
   ]);
   await page.respond('/v1/internal/proconsul/pool', [{ id: 's1', version: '0.1.0' }]);
   expect(page.text()).toMatch(
-    /critical c2 10\.0\.0\.1:8301 client 1\.16\.4 failed .*s1 .*server 0\.1\.0 alive .*c1 .*client/,
+    /failed c2 10\.0\.0\.1:8301 client 1\.16\.4 failed .*s1 .*server 0\.1\.0 alive .*c1 .*client/,
   );
 });
 
@@ -74,7 +88,7 @@ test.each([
   [86_400 * 90, 'are valid for 90 d'],
   [-5, 'has expired'],
 ])('certificates with %i s left', async (Value, words) => {
-  const page = await showPage(<Cluster />);
+  const page = await showCluster();
   await page.respond('/v1/agent/members', [{ Name: 'n1' }]);
   expect(page.text()).not.toContain('certificate');
   await page.respond('/v1/agent/metrics', { Gauges: [{ Name: 'consul.agent.tls.cert.expiry', Value }] });

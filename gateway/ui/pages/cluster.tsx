@@ -1,6 +1,7 @@
 /** The cluster page: server health and replication, gossip members, certificate expiry and load. */
 
 import { explain, parseJson } from '../api.ts';
+import { useLocalDatacenter } from '../catalog/local-datacenter.ts';
 import {
   type Member,
   memberStatus,
@@ -27,7 +28,8 @@ const POLL_INTERVAL_MS = 2000;
 const CERTIFICATE_DAYS = 30;
 
 export function Cluster() {
-  const { dc } = useScope();
+  const { dc, href } = useScope();
+  const local = useLocalDatacenter();
   const health = useLive(
     // The endpoint responds with 429 if a server is unhealthy.
     {
@@ -61,7 +63,18 @@ export function Cluster() {
         </Loaded>
       )}
       <h2>Members</h2>
-      <Members leader={leader?.name ?? ''} />
+      <Loaded live={local}>
+        {(name) =>
+          name === dc ? (
+            <Members leader={leader?.name ?? ''} servers={health.value?.servers} />
+          ) : (
+            <p class="quiet">
+              An agent knows only the members of its own datacenter, which is <b>{name}</b>. See the{' '}
+              <a href={href('nodes')}>nodes of {dc}</a>.
+            </p>
+          )
+        }
+      </Loaded>
       <h2>Gateways</h2>
       <GatewayConditions ifDenied={<PermissionHint subject="the gateways" resource="operator" />} />
       <h2>Load</h2>
@@ -149,7 +162,7 @@ function ServerName({ name, isHealthy, isLeader }: ServerRow) {
   );
 }
 
-function Members({ leader }: { leader: string }) {
+function Members({ leader, servers }: { leader: string; servers: readonly ServerRow[] | undefined }) {
   const { href } = useScope();
   const roundTrip = useRoundTrips();
   const pool = useLive({ path: '/v1/internal/proconsul/pool' }, parseJson);
@@ -160,7 +173,7 @@ function Members({ leader }: { leader: string }) {
       width: '26%',
       cell: (member) => (
         <>
-          <StatusIcon status={memberStatus(member)} />
+          <StatusIcon status={memberStatus(member)} name={member.state} />
           <a href={href('nodes', member.name)}>{member.name}</a>
         </>
       ),
@@ -191,6 +204,10 @@ function Members({ leader }: { leader: string }) {
         const items = readMembers(json, pool.value);
         // The responding agent is always a member, so an empty list was filtered by ACLs.
         if (items.length === 0) return <PermissionHint subject="members" resource="node" />;
+        const gone = items.filter(
+          ({ isServer, name, state }) =>
+            isServer && state !== 'alive' && servers?.every((each) => each.name !== name),
+        );
         return (
           <FilteredList
             items={items}
@@ -205,6 +222,12 @@ function Members({ leader }: { leader: string }) {
           >
             {(found) => (
               <>
+                {gone.length > 0 && (
+                  <p class="note">
+                    No longer among the servers: {gone.map(({ name }) => name).join(', ')}. A server is
+                    removed when it leaves, and by autopilot after it has failed.
+                  </p>
+                )}
                 <Table
                   caption="Members"
                   columns={columns}
