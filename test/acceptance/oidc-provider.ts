@@ -12,6 +12,7 @@ export const ADA = 'Ada Lovelace (ada@example.com)';
 
 const ACCOUNTS: Readonly<Record<string, object>> = {
   ada: { name: 'Ada Lovelace', email: 'ada@example.com', groups: ['operators', 'staff'] },
+  namesake: { name: 'Ada Lovelace', email: 'ada@example.com', groups: ['staff'] },
   reader: {
     preferred_username: 'reader',
     email: 'ada@example.com',
