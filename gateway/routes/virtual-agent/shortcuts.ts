@@ -1,4 +1,4 @@
-/** Serves the frequent requests without a lookup: by the cached owner, or by claiming an ID that is probably new. */
+/** Serves the frequent requests without a lookup: by the cached owner, or by claiming an ID that is probably new or at its usual agent. */
 
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { derivedHeaders } from '../../http/headers.ts';
@@ -29,26 +29,27 @@ export function tryShortcut(context: Context, call: IdCall, isFirst: boolean): G
   if (call.action === 'remove' || call.action === 'patch') return {};
   if (call.action !== 'register') return sendToCached(context, call);
   const cached = context.owners.get(call);
-  if (cached !== undefined) return { known: ifUsable(context, cached.node) };
-  return isFirst ? claim(context, call) : {};
+  const guess = cached ? { known: ifUsable(context, cached.node) } : {};
+  const mayClaim = isFirst && (cached === undefined || (cached.isFloating && !cached.isShared));
+  return mayClaim ? claim(context, call, guess) : guess;
 }
 
-/** The servers refuse a claim for an ID that exists. The idempotency key makes it safe to give up on a silent agent. */
-async function claim(context: Context, call: IdCall): Promise<Guess> {
+/** The servers refuse a claim for an ID that another agent has. The idempotency key makes it safe to give up on a silent agent. */
+async function claim(context: Context, call: IdCall, guess: Guess): Promise<Guess> {
   const { clock, owners, poller, pool } = context;
   const { request } = call;
-  if (request.requestId === undefined || poller.isDegraded()) return {};
+  if (request.requestId === undefined || poller.isDegraded()) return guess;
   const nowMs = clock.monotonicMs();
   const node = ifUsable(
     context,
     chooseOwner(call, { owners: ownersIn(pool, nowMs), usable: pool.usable(nowMs) }),
   );
-  if (node === undefined || !hostsFloating(node)) return {};
+  if (node === undefined || !hostsFloating(node) || ('known' in guess && guess.known !== node)) return guess;
   const pending = context.sendKeyed(node, { ...request, headers: withClaim(request.headers) });
   const response = await (context.isLongRunning ? context.silence.unlessSilent(node, pending) : pending);
   if (response.status === 200) owners.set(call, { node, isFloating: true, isShared: false });
   // The owner may allow what this agent denies.
-  return response.status === CLAIM_REFUSED.status || response.status === 403 ? {} : { response };
+  return response.status === CLAIM_REFUSED.status || response.status === 403 ? guess : { response };
 }
 
 async function sendToCached(context: Context, call: IdCall): Promise<Guess> {

@@ -144,3 +144,15 @@ test('a service that an earlier gateway sends to another agent moves to its mach
     expect(await register({ Address: cluster.ipOf('client1'), Check }, '', call)).toBe(200);
     await reaches({ Node: 'client1', Output: 'client1' });
   }));
+
+test("a cached agent does not hide another host from a floating service's update", () =>
+  run(async ({ cluster, register }) => {
+    const [Address, other] = [ELSEWHERE, '192.0.2.2'];
+    const withoutId = (fields) => register({ ID: undefined, ...fields });
+    expect([await withoutId({ Address }), await withoutId({ Address })]).toEqual([200, 200]);
+    expect(await withoutId({ Address: other })).toBe(409);
+    const [{ Node }] = await cluster.ok('GET', 'catalog/service/a-web');
+    await register({ ID: 'a-web', Address: other }, '', { via: NODES.find((node) => node !== Node) });
+    await cluster.sleep(5000);
+    expect(await withoutId({ Address })).toBe(400);
+  }));
