@@ -199,8 +199,9 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (hasLeader) awaited?.listed(listing.agents, cluster?.known?.identity.id);
     const isDenied = listing.isHidden === true && (hasLeader || !hasListed);
     presence?.listed(listing.isHidden ? !isDenied : !listing.isPlain, clock.monotonicMs());
-    if (isDenied && !wasDenied) logger.warn(HIDDEN);
-    wasDenied = isDenied;
+    // Without a leader, an agent may only be unable to resolve the token.
+    if (isDenied && hasLeader && !wasDenied) logger.warn(HIDDEN);
+    wasDenied = isDenied && (hasLeader || wasDenied);
     // A client agent that cannot resolve the gateway's token for lack of servers also lists nothing.
     if (listing.isHidden && hasListed) return;
     latest = listing;
