@@ -2,6 +2,7 @@
 
 import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
 import { readInParts } from '../../../shared/catalog/transaction-batches.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import { ApiError, type CallApi } from '../api.ts';
@@ -15,6 +16,8 @@ const BATCH_SIZE = 64;
 /** The default of `kv_max_value_size`. */
 const DEFAULT_MAX_BYTES = 512 * 1024;
 const SHOWN_CHARACTERS = 60;
+
+type StoredKey = Pick<KvEntry, 'Flags' | 'Key' | 'ModifyIndex' | 'Value'>;
 
 /** Writes nothing. @throws ApiError if the stored keys cannot be read */
 export async function planImport(
@@ -39,20 +42,29 @@ export async function planImport(
 }
 
 /** A key that does not exist has index 0. A key that the token cannot read is absent. */
-async function readStored(call: CallApi, dc: string, keys: readonly ImportedKey[]): Promise<KvEntry[]> {
-  const operations = keys.map(({ key }) => ({ KV: { Verb: 'get-or-empty', Key: key } }));
-  const body = new TextEncoder().encode(JSON.stringify(operations));
-  const { isFound, text } = await call({ method: 'PUT', path: '/v1/txn', query: { dc }, body });
-  if (!isFound) throw new ApiError(404, 'The agent does not support /v1/txn.');
-  const { Results } = parseUint64Json(text) as { Results: { KV: KvEntry }[] | null };
-  return Results?.map(({ KV }) => KV) ?? [];
+async function readStored(call: CallApi, dc: string, keys: readonly ImportedKey[]): Promise<StoredKey[]> {
+  const read = async (Verb: string): Promise<KvEntry[]> => {
+    const body = new TextEncoder().encode(
+      JSON.stringify(keys.map(({ key }) => ({ KV: { Verb, Key: key } }))),
+    );
+    const { isFound, text } = await call({ method: 'PUT', path: '/v1/txn', query: { dc }, body });
+    if (!isFound) throw new ApiError(404, 'The agent does not support /v1/txn.');
+    const { Results } = parseUint64Json(text) as { Results: { KV: KvEntry }[] | null };
+    return Results?.map(({ KV }) => KV) ?? [];
+  };
+  return read('get-or-empty').catch(async (error: unknown) => {
+    if (!messageOf(error).includes('unknown KV verb')) throw error;
+    // Older versions of Consul lack that verb. There a hidden key looks new, and check-and-set protects it.
+    const absent = keys.map(({ key }) => ({ Key: key, Value: null, Flags: 0, ModifyIndex: 0 }));
+    return [...absent, ...(await read('get-tree'))];
+  });
 }
 
 function stepsOf(
   call: CallApi,
   dc: string,
   { flags, key, value }: ImportedKey,
-  before: KvEntry,
+  before: StoredKey,
 ): ServiceStep[] {
   const isNew = before.ModifyIndex === 0;
   const [oldValue, oldFlags] = [before.Value ?? '', exactFlagsOf(before.Flags)];

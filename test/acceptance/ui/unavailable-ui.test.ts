@@ -263,6 +263,8 @@ describe.runIf(consul && hasTool('chromium'))('in front of Consul', () => {
   });
 
   test('no page threw an error', () => {
-    expect(browser.page.consoleErrors.filter((text) => !/status of 40[034]/.test(text))).toEqual([]);
+    expect(
+      browser.page.consoleErrors.filter((text) => !/status of 40[034]|status of 409.*\/txn/.test(text)),
+    ).toEqual([]);
   });
 });
