@@ -3,6 +3,7 @@
  * messages.
  */
 
+import { LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { badRequest } from '../../shared/errors.ts';
 import { DurationSyntaxError, parseDurationMs } from '../../shared/formats/durations.ts';
 import type { ReadOptions } from '../rpc/backend.ts';
@@ -45,10 +46,18 @@ export function readOptions(request: HttpRequest, style: ReadStyle): ParsedReadO
       consistency: consistency.mode,
       maxStaleMs: consistency.maxStaleMs,
       requester: request,
-      ...(blocks ? { ...wait, signal: request.waitSignal() } : undefined),
+      ...(blocks
+        ? { ...wait, waitMs: plannedWaitMs(request, wait.waitMs), signal: request.waitSignal() }
+        : undefined),
     },
     effective: EFFECTIVE[consistency.mode],
   };
+}
+
+/** A gateway plans its own clients' waits. It would take an early response for this agent's limit, and end all that share it. */
+function plannedWaitMs(request: HttpRequest, waitMs: number): number {
+  if (request.isFromGateway || request.header(LOOKUP_HEADER) !== undefined) return waitMs;
+  return request.admission?.plannedWaitMs(waitMs, request.rawTarget) ?? waitMs;
 }
 
 const EFFECTIVE = { default: 'leader', stale: 'stale', consistent: 'consistent' } as const;

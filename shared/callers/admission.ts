@@ -3,6 +3,7 @@
 import type { Cancellation } from '../async/cancellation.ts';
 import type { Clock } from '../env.ts';
 import { requestMemory } from '../http/request-memory.ts';
+import type { PlannedWait, WaitEnds } from '../load/wait-ends.ts';
 import { Flow, NOTABLE_WAIT_MS, OVERLOAD_MS, type Scheduler, type Task } from './scheduler.ts';
 
 /**
@@ -67,12 +68,18 @@ export interface Arrival {
 /** Watchers with equal keys will share one wait. Called only for a watcher that is queued. */
 export type WaitKey = () => string | undefined;
 
+/** What the requests of one process have in common. */
+export interface Shared {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly waitEnds: WaitEnds;
+}
+
 export class Admission {
   /** Set if the request must wait. Resolves to false if it is dropped first. */
   readonly ready: Promise<boolean> | undefined;
   readonly #caller: CallerState;
-  readonly #scheduler: Scheduler;
-  readonly #clock: Clock;
+  readonly #shared: Shared;
   readonly #sinceMs: number;
   readonly #arrival: Arrival;
   #task: Task | undefined;
@@ -80,12 +87,13 @@ export class Admission {
   #receivedBytes = 0;
   #cancelUpload: (() => void) | undefined;
   #hasEnded = false;
+  #wait: PlannedWait | undefined;
 
-  constructor(caller: CallerState, arrival: Arrival, scheduler: Scheduler, clock: Clock, waitKey?: WaitKey) {
+  constructor(caller: CallerState, arrival: Arrival, shared: Shared, waitKey?: WaitKey) {
+    const { clock, scheduler } = shared;
     const { isForwarded = false, isWatcher = false, bodyBytes = 0 } = arrival;
     this.#caller = caller;
-    this.#scheduler = scheduler;
-    this.#clock = clock;
+    this.#shared = shared;
     this.#sinceMs = caller.seenMs = clock.monotonicMs();
     this.#arrival = arrival;
     caller.open++;
@@ -106,17 +114,30 @@ export class Admission {
 
   /** The time since the request arrived. */
   get ageMs(): number {
-    return this.#clock.monotonicMs() - this.#sinceMs;
+    return this.#shared.clock.monotonicMs() - this.#sinceMs;
   }
 
   /** Whether the request is late, and one of many that its caller waits for. */
   get isBacklogged(): boolean {
-    return this.#scheduler.isSharing && this.#caller.open - this.#caller.watchers > BACKLOG && this.#isLate();
+    return (
+      this.#shared.scheduler.isSharing &&
+      this.#caller.open - this.#caller.watchers > BACKLOG &&
+      this.#isLate()
+    );
+  }
+
+  /** The wait of a blocking query from a client, counted from its arrival. See `WaitEnds.plan`. */
+  plannedWaitMs(waitMs: number, subject: string): number {
+    if (!this.#hasEnded)
+      this.#wait ??= this.#shared.waitEnds.plan(this.#sinceMs, waitMs, subject, this.#caller.watchers);
+    return this.#wait?.waitMs ?? waitMs;
   }
 
   /** Queues a blocking query's response too, because one change or timeout can end thousands. */
   paced<T>(response: Promise<T>, gone?: Cancellation): Promise<T> {
-    return this.#arrival.isWatcher ? this.#scheduler.resumeAfter(response, this.#caller, gone) : response;
+    return this.#arrival.isWatcher
+      ? this.#shared.scheduler.resumeAfter(response, this.#caller, gone)
+      : response;
   }
 
   /** Call when the body has been read. Handling one that is large, or arrived later, is a new task. */
@@ -124,9 +145,10 @@ export class Admission {
     const caller = this.#caller;
     if (!this.#hasEnded) caller.receivedBytes += this.#uploadBytes - this.#receivedBytes;
     this.#receivedBytes = this.#uploadBytes;
-    if (caller.receivedBytes >= MAX_UPLOAD_BYTES) caller.fullSinceMs ??= this.#clock.monotonicMs();
-    if (this.#hasEnded || (this.#uploadBytes === 0 && this.#scheduler.current === caller)) return undefined;
-    this.#task = this.#scheduler.enqueue(caller);
+    if (caller.receivedBytes >= MAX_UPLOAD_BYTES) caller.fullSinceMs ??= this.#shared.clock.monotonicMs();
+    if (this.#hasEnded || (this.#uploadBytes === 0 && this.#shared.scheduler.current === caller))
+      return undefined;
+    this.#task = this.#shared.scheduler.enqueue(caller);
     return this.#task?.ready;
   }
 
@@ -141,9 +163,10 @@ export class Admission {
     const caller = this.#caller;
     caller.open--;
     if (this.#arrival.isWatcher && !this.#arrival.isForwarded) caller.watchers--;
+    this.#wait?.release();
     this.#cancelUpload?.();
-    if (this.#task !== undefined && (!this.#arrival.isWrite || this.#scheduler.hasLastingBacklog()))
-      this.#scheduler.cancel(this.#task);
+    if (this.#task !== undefined && (!this.#arrival.isWrite || this.#shared.scheduler.hasLastingBacklog()))
+      this.#shared.scheduler.cancel(this.#task);
     if (this.#uploadBytes === 0) return;
     caller.uploadBytes -= this.#uploadBytes;
     caller.receivedBytes -= this.#receivedBytes;
@@ -155,7 +178,7 @@ export class Admission {
   }
 
   #isLate(): boolean {
-    return this.#clock.monotonicMs() - this.#sinceMs > NOTABLE_WAIT_MS;
+    return this.#shared.clock.monotonicMs() - this.#sinceMs > NOTABLE_WAIT_MS;
   }
 
   #enqueue(uploadBytes: number): Promise<boolean> | undefined {
@@ -165,8 +188,8 @@ export class Admission {
     if (isBodyPending) return undefined;
     this.#task =
       bodyBytes > SMALL_BODY_BYTES
-        ? this.#scheduler.enqueue(this.#caller)
-        : this.#scheduler.enqueueSmall(this.#caller, this.#sinceMs);
+        ? this.#shared.scheduler.enqueue(this.#caller)
+        : this.#shared.scheduler.enqueueSmall(this.#caller, this.#sinceMs);
     return this.#task?.ready;
   }
 

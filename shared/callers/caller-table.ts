@@ -2,6 +2,7 @@
 
 import { makeRoom } from '../collections/steady-table.ts';
 import type { Clock } from '../env.ts';
+import { WaitEnds } from '../load/wait-ends.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import { Admission, type Arrival, CallerState, type WaitKey } from './admission.ts';
 import { busiest } from './busiest.ts';
@@ -23,7 +24,8 @@ export type CallerUsage = Pick<
 
 export class CallerTable {
   readonly scheduler: Scheduler;
-  readonly #clock: Clock;
+  readonly clock: Clock;
+  readonly waitEnds = new WaitEnds();
   readonly #onDelayed: (requests: number) => void;
   readonly #callers = new Map<string, CallerState>();
   /** Saves building a key for consecutive requests of one caller. */
@@ -33,7 +35,7 @@ export class CallerTable {
   /** @param onDelayed called for requests that have waited for more than 100 ms, or were dropped from a queue */
   constructor(clock: Clock, onDelayed: (requests: number) => void = () => undefined) {
     this.scheduler = new Scheduler(clock);
-    this.#clock = clock;
+    this.clock = clock;
     this.#onDelayed = onDelayed;
   }
 
@@ -72,7 +74,7 @@ export class CallerTable {
   }
 
   admit(caller: CallerState, arrival: Arrival = {}, waitKey?: WaitKey): Admission {
-    const admission = new Admission(caller, arrival, this.scheduler, this.#clock, waitKey);
+    const admission = new Admission(caller, arrival, this, waitKey);
     if (caller.seenMs - this.#sweptMs > SWEEP_MS) this.#sweep(caller.seenMs);
     return admission;
   }
@@ -81,7 +83,7 @@ export class CallerTable {
     makeRoom(this.#callers, MAX_CALLERS, ({ requests, open }) => requests > 1 || open > 0);
     const split = key.indexOf('\n');
     const caller = new CallerState(key.slice(split + 1), key.slice(0, split), this.#onDelayed);
-    caller.seenMs = this.#clock.monotonicMs();
+    caller.seenMs = this.clock.monotonicMs();
     this.#callers.set(key, caller);
     return caller;
   }
