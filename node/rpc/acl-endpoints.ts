@@ -14,7 +14,6 @@ import {
   BindingRule,
   BindingRuleRequest,
   OidcMethod,
-  OidcToken,
   ReplicationStatus,
 } from '../../shared/model/acl.ts';
 import {
@@ -132,7 +131,7 @@ export const aclOidcAuthUrl = writeEndpoint('ACL.OIDCAuthURL', { ...oidcLogin, r
 export const aclOidcCallback = writeEndpoint(
   'ACL.OIDCCallback',
   { ...oidcLogin, state: text(), code: text() },
-  OidcToken,
+  AclToken,
 );
 export const aclOidcMethodList = readEndpoint('ACL.OIDCMethodList', {}, listOf(OidcMethod));
 /** Deletes the login token with this secret. */

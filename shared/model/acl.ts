@@ -93,6 +93,11 @@ const tokenFields = {
   Local: bool('Whether the token is valid only in its own datacenter.'),
   AuthMethod: optional(text('The auth method that created the token.')),
   User: optional(text('The person who signed in, for a token of an `oidc` auth method.')),
+  Subject: optional(
+    text(
+      'Only in the response to an OIDC callback: a digest of the `iss` and `sub` claims, which identifies the person.',
+    ),
+  ),
   ExpirationTime: optional(text('RFC 3339, UTC.', { format: 'date-time' })),
   CreateTime: text('RFC 3339, UTC.', { format: 'date-time' }),
   Hash: hash,
@@ -105,20 +110,6 @@ export const AclToken = struct(
   { name: 'Token' },
 );
 export type AclToken = Static<typeof AclToken>;
-
-export const OidcToken = struct(
-  'The token of an OIDC login.',
-  {
-    ...AclToken.fields,
-    Subject: optional(
-      text(
-        'A digest of the `iss` and `sub` claims, which identifies the person across logins. It is not stored.',
-      ),
-    ),
-  },
-  { name: 'OidcToken' },
-);
-export type OidcToken = Static<typeof OidcToken>;
 
 const drops = ['Hash', ...Object.keys(INDEXES)];
 

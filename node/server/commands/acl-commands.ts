@@ -63,8 +63,13 @@ export const bootstrapped = logCommand(
     bootstrap(change, token, resetIndex),
 );
 
-export const loggedIn = logCommand('acl-login', (change, { token }: { token: Unindexed<AclToken> }) =>
-  setLoginToken(change, token),
+/** `Subject` is only part of the result, which a retried request gets too. */
+export const loggedIn = logCommand(
+  'acl-login',
+  (change, { token, Subject }: { token: Unindexed<AclToken>; Subject?: string }) => ({
+    ...setLoginToken(change, token),
+    ...(Subject !== undefined && { Subject }),
+  }),
 );
 
 export type TokenDates = Pick<AclToken, 'AccessorID' | 'CreateIndex' | 'CreateTime'> & {

@@ -7,13 +7,9 @@ import { badRequest, ConsulError, messageOf, permissionDenied, refused } from '.
 import { formatDurationNs, parseDurationNs } from '../../../shared/formats/durations.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
 import type { Logger } from '../../../shared/log.ts';
-import {
-  type AclToken,
-  AuthMethod,
-  type AuthMethodRequest,
-  type OidcToken,
-} from '../../../shared/model/acl.ts';
+import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import { expirationOf, tokenOf } from '../access/token-fields.ts';
@@ -163,7 +159,7 @@ export class Logins {
   async callback(
     args: CallbackArgs & { readonly method: string },
     propose = this.#options.propose,
-  ): Promise<OidcToken> {
+  ): Promise<AclToken> {
     const method = this.#method(args.method);
     const validator = this.#oidcValidatorOf(method);
     const login = validator.pendingLogin(args);
@@ -177,7 +173,7 @@ export class Logins {
         claims: JSON.stringify(person.claims),
       });
     try {
-      return { ...(await this.#issue(method, person, login.meta, propose)), Subject: person.subject };
+      return await this.#issue(method, person, login.meta, propose);
     } catch (error) {
       if (messageOf(error) === UNKNOWN_WRITE_SESSION) this.#redeemed.set(key, person);
       throw error;
@@ -224,7 +220,8 @@ export class Logins {
       ...(ExpirationTime !== undefined && { ExpirationTime }),
       CreateTime: new Date(nowMs).toISOString(),
     });
-    const issued = resultOf(await propose(loggedIn({ token }))) as AclToken;
+    const subject = 'subject' in identity && clusterLevel(tables()) >= 10 && { Subject: identity.subject };
+    const issued = resultOf(await propose(loggedIn({ token, ...subject }))) as AclToken;
     this.#options.onIssued?.(issued);
     return issued;
   }

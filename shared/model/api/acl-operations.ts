@@ -24,7 +24,6 @@ import {
   OidcAuthUrlRequest,
   OidcCallbackRequest,
   OidcMethod,
-  OidcToken,
   PolicyTemplate,
   ReplicationStatus,
   TemplateVariables,
@@ -296,7 +295,7 @@ export const ACL_OPERATIONS = {
     }),
   ),
   aclOidcCallback: inSomeConsuls(
-    post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', OidcToken, DC, {
+    post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', AclToken, DC, {
       body: OidcCallbackRequest,
       otherwise,
     }),

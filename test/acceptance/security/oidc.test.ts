@@ -84,6 +84,8 @@ test('groups become roles, through a gateway and through an agent', async () => 
   expect(token.Roles.map(({ Name }) => Name).sort()).toEqual(['operators', 'staff']);
   expect(Date.parse(token.ExpirationTime) - Date.parse(token.CreateTime)).toBe(8 * 3_600_000);
   expect(await send(token.SecretID, 'PUT', 'kv/app/a', 1)).toBe(true);
+  const subjects = [token, await login('ada'), await login('namesake')].map(({ Subject }) => Subject);
+  expect(subjects.map((subject) => subject === token.Subject)).toEqual([true, true, false]);
   // An unverified address does not name a person.
   expect(await login('reader', {}, client)).toMatchObject({ User: 'reader', Roles: [{ Name: 'staff' }] });
   await expect(login('guest')).rejects.toThrow(
