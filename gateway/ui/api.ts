@@ -193,7 +193,7 @@ export function explain(error: ApiError): Explanation {
     return aboutToken('Permission denied', 'Sign in with the required permission.');
   if (/no cluster leader/i.test(message))
     return outage('No cluster leader', 'The servers have not elected a leader.');
-  if (UNREACHABLE.test(message))
+  if (status >= 500 && UNREACHABLE.test(message))
     return outage('The cluster cannot be reached', 'Check that its servers are running.');
   if (status === 429 || status === 503)
     return plain('The agent is busy', 'It is temporarily rejecting requests.');

@@ -359,6 +359,7 @@ test('the UI', async () => {
       "The agent is busy, temporary: 429 503",
       "No cluster leader, temporary: 429(no-leader forwarded quoting-page) 500(no-leader forwarded quoting-page) 501(no-leader forwarded quoting-page) 502(no-leader forwarded quoting-page) 503(no-leader forwarded quoting-page) 504(no-leader forwarded quoting-page) 505(no-leader forwarded quoting-page) 524(no-leader forwarded quoting-page)",
       "The agent returned an error, temporary: 500 501 502 504 505 524",
+      "The cluster cannot be reached, temporary: 500(no-servers) 501(no-servers) 502(no-servers) 503(no-servers) 504(no-servers) 505(no-servers) 524(no-servers)",
       "No response, temporary: refused",
     ]
   `);

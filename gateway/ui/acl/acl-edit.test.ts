@@ -34,7 +34,7 @@ const editOf = (base, field, other) => ({
 const meaning = (value) =>
   (typeof value === 'string' ? namesIn(value) : value.map(({ id }) => id)).toSorted();
 
-test('an edit of one field changes that field and nothing else', () => {
+test('an edit of one field changes that field and nothing else', async () => {
   const property = fc.property(objects, fields, objects, (base, field, other) => {
     const edit = editOf(base, field, other);
     const saved = applyEdit(edit, base);
@@ -46,10 +46,10 @@ test('an edit of one field changes that field and nothing else', () => {
       if (namesIn(edit.input.ServiceIdentities).includes(identity.ServiceName))
         expect(saved.ServiceIdentities).toContainEqual(identity);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
-test('a merge keeps their other fields, and restores no link that they removed', () => {
+test('a merge keeps their other fields, and restores no link that they removed', async () => {
   const property = fc.property(objects, fields, objects, objects, (base, field, other, theirs) => {
     const merged = rebased(editOf(base, field, other), theirs);
     const saved = applyEdit(merged, merged.base);
@@ -58,7 +58,7 @@ test('a merge keeps their other fields, and restores no link that they removed',
     const revoked = ids(base).filter((id) => !ids(theirs).includes(id));
     expect(ids(saved).filter((id) => revoked.includes(id))).toEqual([]);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
 test('a link to another policy with the same name is a change, and a renamed policy is none', () => {
