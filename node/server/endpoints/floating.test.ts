@@ -129,6 +129,17 @@ describe("a floating service's registration", () => {
     expect(message).toEqual(refusal && expect.stringContaining(refusal));
   });
 
+  it("does not copy another machine's service without an address, which an agent of 0.10.0 would pass on", () => {
+    const Service = service('web', 'web', { Port: 80 });
+    harness.write(catalogRegister, registration('n2', { Address: '10.0.0.2' }));
+    // An agent's last update can follow its departure, and adds its node without `serfHealth`.
+    harness.write(catalogRegister, registration('home', { Address: '10.0.0.7', Service }));
+    expect(harness.refusal(floatingRegister, web('n1'))).toMatch(/^503 .*Nothing was changed/);
+    expect(harness.value(floatingList, {})).toEqual([]);
+    expect(harness.refusal(floatingRegister, web('n1', { cas: { generation: 0 } }))).toBeUndefined();
+    expect(harness.refusal(floatingRegister, web('n1'))).toBeUndefined();
+  });
+
   it('adds an unknown node', () => {
     harness.write(floatingRegister, on('new', ID));
     expect(nodes().at(-1)).toMatchObject({ Node: 'new', ID, Address: '10.9.9.9' });

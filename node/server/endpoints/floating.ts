@@ -72,6 +72,7 @@ import { logCommand } from '../commands/commands.ts';
 import { mayHost, withoutOtherTokens, withoutStoredTokens } from '../floating-hosts.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { floatingAdmission } from '../meta-key-admission.ts';
+import { requireNoCopy } from '../own-service-copies.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
@@ -146,6 +147,7 @@ export const floatingHandlers = [
       if (args.parts.length > 2) throw badRequest('a floating service has at most one sidecar');
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
       if (args.isClaim && needsLookup(tables, args)) throw refused(CLAIM_REFUSED.text);
+      requireNoCopy(tables, args);
       requireAdmittedKeys(tables, args, context);
       // An orphan was accepted by the cluster that it has lost.
       for (const part of isOrphanOffer(args) ? [] : args.parts)

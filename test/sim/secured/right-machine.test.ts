@@ -156,3 +156,20 @@ test("a cached agent does not hide another host from a floating service's update
     await cluster.sleep(5000);
     expect(await withoutId({ Address })).toBe(400);
   }));
+
+test("an absent agent's own service with a check of localhost gets no floating copy", () =>
+  run(async ({ cluster, reaches, register }) => {
+    const fields = { Address: cluster.ipOf('client1'), Check };
+    expect(await register(fields, '', { via: 'client1' })).toBe(200);
+    await reaches({ Node: 'client1' });
+    cluster.kill('client1');
+    await cluster.sleep(30_000);
+    expect(await register(fields)).toBe(503);
+    await cluster.ok('PUT', 'agent/force-leave/client1', { via: 'server1' });
+    await cluster.eventually(async () => expect(await cluster.ok('GET', 'catalog/node/client1')).toBeNull());
+    expect(await register(fields)).toBe(503);
+    // A simulated agent returns without its services, like a reinstalled one.
+    await cluster.restart('client1');
+    await cluster.eventually(async () => expect(await register(fields)).toBe(200));
+    await reaches({ Node: 'client1', Output: 'client1' });
+  }));
