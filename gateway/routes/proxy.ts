@@ -168,7 +168,9 @@ function routeAgentCall(
   const unreachable = poller.backend().kind === 'consul' ? namedAgentUnreachable(pool, name) : undefined;
   if (unreachable !== undefined) return Promise.resolve(unreachable);
   const node = pool.byName(name);
-  const mayHaveLeft = poller.backend().kind === 'proconsul' && !pool.excluded?.has(name.toLowerCase());
+  const { kind } = poller.backend();
+  const mayHaveLeft =
+    (kind === 'proconsul' || kind === 'hidden-pool') && !pool.excluded?.has(name.toLowerCase());
   if ((node ? !node.isAlive : mayHaveLeft) && isPlainRemoval(request))
     return virtualAgent({ ...request, headers: [...request.headers, NODE_HEADER, name] });
   return node ? sendTo(node, request) : Promise.resolve(unknownAgent(pool, name));

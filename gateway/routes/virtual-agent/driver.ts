@@ -207,9 +207,9 @@ async function remove(
   const rank = ({ status }: UpstreamResponse) => [200, 403, 404].indexOf(status);
   const response = [...responses, ...removals].reduce((a, b) => (rank(b) < rank(a) ? b : a));
   const cleared = absent.filter((_, i) => finals[i]?.status === 200);
-  const isFinal = (node: (typeof absent)[number]) =>
-    node.level >= FINAL_REMOVAL_LEVEL &&
+  const isRecorded = (node: (typeof absent)[number]) =>
     headerOf(finals[absent.indexOf(node)]?.headers ?? [], FINAL_HEADER) === '1';
+  const isFinal = (node: (typeof absent)[number]) => node.level >= FINAL_REMOVAL_LEVEL && isRecorded(node);
   if (response.status === 200)
     await warnOfMissed(
       context,
@@ -218,7 +218,11 @@ async function remove(
     );
   if (cleared.length > 0) {
     const names = await messages.holderNames(context, call, cleared);
-    call.warn(messages.removedInAbsence(call, names, cleared.every(isFinal)));
+    call.warn(
+      context.poller.backend().kind === 'hidden-pool' && cleared.every(isRecorded)
+        ? messages.removedAtUnknownRelease(call, names)
+        : messages.removedInAbsence(call, names, cleared.every(isFinal)),
+    );
   }
   warnings.forEach(call.warn);
   if (response.status === 200 && removals.includes(response)) return outcomeOf(call.request, REMOVED);

@@ -96,16 +96,17 @@ interface Absent extends Remains {
 }
 
 /** No holder was found, but there may be one. */
-export type Unknown = { readonly kind: 'unknown'; readonly unasked: readonly PoolNode[] } & (
-  | /** Servers or agents failed, or were at the limit that `limitError` names. */
-  { readonly reason: 'unavailable'; readonly limitError: string | undefined }
-  /** One of `unasked` has just failed, or all were known to be down. Another agent may have denied the token. */
-  | { readonly reason: 'agent-failed' | 'agent-down'; readonly isDenied: boolean }
-  /** Without servers, a client agent hides its checks from a token that it has not cached. */
-  | { readonly reason: 'token-unresolved' }
-  /** These agents gave the `Answer` of this name. */
-  | { readonly reason: 'denied' | 'filtered' | 'rejected'; readonly agents: readonly PoolNode[] }
-);
+export type Unknown = { readonly kind: 'unknown'; readonly unasked: readonly PoolNode[] } & Remains &
+  (
+    | /** Servers or agents failed, or were at the limit that `limitError` names. */
+    { readonly reason: 'unavailable'; readonly limitError: string | undefined }
+    /** One of `unasked` has just failed, or all were known to be down. Another agent may have denied the token. */
+    | { readonly reason: 'agent-failed' | 'agent-down'; readonly isDenied: boolean }
+    /** Without servers, a client agent hides its checks from a token that it has not cached. */
+    | { readonly reason: 'token-unresolved' }
+    /** These agents gave the `Answer` of this name. */
+    | { readonly reason: 'denied' | 'filtered' | 'rejected'; readonly agents: readonly PoolNode[] }
+  );
 
 /** The servers reject the token, or only services that it may not read have the ID. */
 interface Forbidden {
@@ -404,7 +405,9 @@ async function askHiddenPool(context: Context, call: IdCall, options: LookupOpti
   const ifNone = hasFailure(answers) ? unavailable(context) : verdictOf(answers);
   const findings = { ...NOTHING, source: 'agents', holders, ifNone } as const;
   const missed = allAgents(pool).filter((node) => !answers.has(node) || answers.get(node) === 'failed');
-  if (missed.length === 0) return findings;
+  // Only the catalog knows what the agents that have left had.
+  const mayBeDeparted = call.action === 'remove' && holders.length === 0;
+  if (missed.length === 0 && !mayBeDeparted) return findings;
   // These go ahead regardless.
   if (call.action === 'heartbeat' || call.action === 'register') {
     const doubt = { kind: 'unknown', reason: 'agent-down', isDenied: false, unasked: [] } as const;
@@ -415,15 +418,24 @@ async function askHiddenPool(context: Context, call: IdCall, options: LookupOpti
     return findings;
   const catalog = isCatalogFirst ? early : await askCatalog();
   if (catalog === undefined) return { ...findings, ifNone: unavailable(context) };
+  if (missed.length === 0) return withDeparted(findings, catalog);
   if (catalog.placement && holders.length === 0 && needsNoHolder)
     return { ...findings, placement: catalog.placement };
-  if ((catalog.listed ?? 0) <= holders.length) return findings;
+  if ((catalog.listed ?? 0) <= holders.length)
+    return mayBeDeparted ? withDeparted(findings, catalog) : findings;
   const isDenied = giving(answers, 'denied').length > 0;
   return {
     ...findings,
     unasked: missed,
     ifNone: { kind: 'unknown', reason: 'agent-failed', isDenied, unasked: missed },
   };
+}
+
+/** An instance on an agent that the gateway does not use may be the one that the caller means. */
+function withDeparted(findings: Findings, { departed, listed = 0 }: Findings): Findings {
+  if (departed === undefined) return findings;
+  const marked = departed.map((each) => ({ ...each, isShared: each.isShared || listed > 0 }));
+  return { ...findings, ifNone: { ...findings.ifNone, departed: marked } };
 }
 
 /** Consul cannot be asked for holders, and its catalog may lag behind the agents. Waits for no agent that is known to be down. */

@@ -83,6 +83,11 @@ export function removedInAbsence({ kind }: IdCall, names: string, isFinal: boole
     : `These agents are absent. They or the servers are older than 0.11.0, so deregister the ${kind} again when they return: ${names}`;
 }
 
+/** For a gateway that may not list the agents, and so does not know their releases. */
+export function removedAtUnknownRelease({ kind }: IdCall, names: string): string {
+  return `These agents are absent. They drop the ${kind} when they return, unless their configuration files define it or they are older than 0.11.0: ${names}`;
+}
+
 export function departedKept(departed: readonly { readonly name: string }[]): string {
   const names = departed.map(({ name }) => name);
   return `Agents that have left had this ID too. To deregister it there, name one in X-Proconsul-Node: ${listOf(names, names.length)}`;

@@ -195,6 +195,41 @@ describe('while its agent has left', () => {
     expect(result).toEqual([`${HOME} two`]);
   });
 
+  describe('through a gateway without a token', () => {
+    async function dropToken(cluster) {
+      cluster.gateway('gateway').end();
+      cluster.gateway('gateway').boot({});
+      await cluster.sleep(10_000);
+    }
+
+    test.each([
+      ['service', DEREGISTER, []],
+      ['check', 'agent/check/deregister/one', [`${HOME} two`]],
+    ])('a deregistered %s is dropped', async (_, path, kept) => {
+      const result = await remainingAfterLeave(async ({ cluster, leave, register, teams }) => {
+        await register(HOME);
+        await leave(HOME);
+        await dropToken(cluster);
+        const { headers, status } = await cluster.call('PUT', path, { token: teams.a.SecretID });
+        expect([status, headerOf(headers, 'x-proconsul-warning')]).toEqual([
+          200,
+          expect.stringContaining('define it or they are older than 0.11.0'),
+        ]);
+      });
+      expect(result).toEqual(kept);
+    });
+
+    test('the request has to name the agent while another has the ID', async () => {
+      const result = await remainingAfterLeave(async ({ cluster, leave, put, register }) => {
+        for (const node of [HOME, 'client2']) await register(node);
+        await leave(HOME);
+        await dropToken(cluster);
+        expect([await put(DEREGISTER), await put(DEREGISTER, named(HOME))]).toEqual([404, 200]);
+      });
+      expect(result).toEqual(allOf('client2'));
+    });
+  });
+
   test('its copy of an instance that has registered again is dropped too', async () => {
     const result = await remainingAfterLeave(async ({ leave, put, register }) => {
       await register(HOME, { ...WEB, ...AT });
