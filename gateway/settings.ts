@@ -253,7 +253,7 @@ const SETTINGS = {
     default: '4096',
   }),
   viewBytes: setting('GATEWAY_VIEW_BYTES', {
-    help: 'Memory for views, and the same amount for the topics of /v1/watch, in bytes.',
+    help: 'Memory for views, and the same amount for the topics of /v1/watch, in bytes. Large services count against -memory-limit instead.',
     type: integer(1024, 2 ** 34),
     default: '67108864',
   }),

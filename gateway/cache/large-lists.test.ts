@@ -1,6 +1,6 @@
 /** The whole gateway in simulated time, in front of an agent with a service whose list exceeds the response buffer. */
 
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '../../shared/env.ts';
 import { FINGERPRINT_HEADER } from '../../shared/http/permission-epoch.ts';
 import { requestMemory } from '../../shared/http/request-memory.ts';
@@ -44,7 +44,7 @@ function setUp({ sendsChanges = true, isLongRunning = true, count = COUNT } = {}
   const entries = new Map(Array.from({ length: count }, (_, n) => [n, instance(n)]));
   /** The host that changed at each index. */
   const changed = [0, 0];
-  const agent = { isDown: false, visibility: 'all', completeLists: 0 };
+  const agent = { isDown: false, visibility: 'all', completeLists: 0, listMs: 0 };
   const respond = (value: unknown) => {
     const headers = ['X-Consul-Index', `${changed.length - 1}`, FINGERPRINT_HEADER, agent.visibility];
     const response = textResponse(200, JSON.stringify(value), headers);
@@ -72,6 +72,7 @@ function setUp({ sendsChanges = true, isLongRunning = true, count = COUNT } = {}
     const hosts = hasChanges && since > 0 ? [...new Set(changed.slice(since + 1))] : undefined;
     const Nodes = (hosts ?? [...entries.keys()]).filter(isVisible).map((n) => entries.get(n));
     if (hosts === undefined) agent.completeLists++;
+    if (hosts === undefined && agent.listMs > 0) await sleep(clock, agent.listMs);
     const Changed = (hosts ?? []).map((n) => ({ Node: `host-${n}`, ServiceID: 'web', ServiceName: 'web' }));
     return respond(
       hasChanges ? { Since: hosts ? since : 0, Visibility: agent.visibility, Changed, Nodes } : Nodes,
@@ -226,6 +227,20 @@ test('a restarted gateway answers from the stored list during an outage, but not
   expect((await json('/resolve?name=web.service.consul&type=A')).Answer).toHaveLength(COUNT - 1);
   expect((await json(V6, 'bob').catch(() => ({}))).Answer).toBeUndefined();
   expect((await get('/v1/health/service/web?stale&dc=dc1')).status).toBe(503);
+});
+
+test('the time that a complete list takes is not mistaken for an outage', async () => {
+  const { agent, change, start, pass, stored } = setUp({ sendsChanges: false });
+  const { json, lists } = start();
+  const restore = vi.spyOn(lists, 'restore');
+  await pass(1000);
+  expect((await json(V6)).Answer).toBeUndefined();
+  await stored;
+  change(5, instance(5, '2001:db8::5'));
+  agent.listMs = 2000;
+  await pass(20_000);
+  expect((await json(V6)).Answer).toHaveLength(1);
+  expect(restore).not.toHaveBeenCalled();
 });
 
 test('a list that exceeds the memory limit is refused as a whole, and holds no memory afterwards', async () => {

@@ -28,6 +28,12 @@ export interface LastKnownGoodOptions {
   readonly clock: Clock;
 }
 
+/** Parses a stored list. Undefined makes it a miss. */
+export type Restore = (
+  storedMs: number,
+  text: () => ReadableStream<Uint8Array>,
+) => Promise<ParsedList | undefined>;
+
 export interface LastKnownGood {
   /** Stores a successful response, at most once a second per key. A 404 removes it. Never rejects. */
   store(
@@ -43,14 +49,13 @@ export interface LastKnownGood {
    * @param maxStaleMs limit on the time since its server's last contact with the leader, as in `max_stale`
    * @param aclsEnabled unless true, only responses stored without ACLs are returned
    * @param maxAgeMs limit on the time since it was received, for the permissions that it was stored with
-   * @param restore parses a stored list. Without it, a list is a miss
    */
   lookup(
     key: string,
     maxStaleMs: number,
     aclsEnabled?: boolean,
     maxAgeMs?: (fingerprint: string | undefined) => number,
-    restore?: (storedMs: number, text: () => ReadableStream<Uint8Array>) => Promise<ParsedList>,
+    restore?: Restore,
   ): Promise<BufferedResponse | undefined>;
   /** Removes the response for all gateways that share the store. Never rejects. */
   evict(key: string): Promise<void>;

@@ -14,6 +14,7 @@ import {
   type LastKnownGoodOptions,
   markedStale,
   REWRITE_MS,
+  type Restore,
 } from './last-known-good.ts';
 import type { TokenValidator } from './token-validator.ts';
 import { lastContactMs, type ViewResponse, type Views } from './views.ts';
@@ -50,7 +51,9 @@ type Outcome =
 const RETRY_FOR_MS = 2000;
 /** How long a non-blocking read waits for the pool if it could fall back. Well below a DNS client's timeout. */
 const GRACE_MS = 500;
-/** The same without a leader. The read may have gone to a failed server, or to a client agent that forwards to one. */
+/** A further wait before a large list is restored, because it takes that long to read. Still below a DNS client's timeout. */
+const LIST_GRACE_MS = 3000;
+/** Replaces both without a leader. The read may have gone to a failed server, or to a client agent that forwards to one. */
 const DEGRADED_GRACE_MS = 25;
 /** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
 const CLOCK_SLACK_MS = 100;
@@ -88,8 +91,12 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
         epoch?.fingerprint,
       );
   };
-  /** Returns the newer of the view's last response and the stored one. */
-  const recall = async (request: PoolRequest, maxStaleMs: number): Promise<BufferedResponse | undefined> => {
+  /** Returns the newer of the view's last response and the stored one. @param attempt the read that is still in progress */
+  const recall = async (
+    request: PoolRequest,
+    maxStaleMs: number,
+    attempt?: Promise<Outcome>,
+  ): Promise<BufferedResponse | undefined> => {
     const sinceMs = await tokens.since(request);
     if (sinceMs === undefined || options.ttlMs === 0) return undefined;
     const nowMs = clock.monotonicMs();
@@ -105,8 +112,12 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
       const isSame = fingerprint !== undefined && fingerprint === validation?.epoch.fingerprint;
       return isSame ? Math.max(epochMs, nowMs - validation.unchangedSinceMs) : epochMs;
     };
-    const { lists } = options;
-    const restore = lists && isOwnRead(request.headers) ? lists.restore.bind(lists, request) : undefined;
+    const restore: Restore = async (storedMs, text) => {
+      if (!isOwnRead(request.headers)) return undefined;
+      if (attempt && !outage.isDegraded() && (await settlesWithin(attempt, LIST_GRACE_MS, outage)))
+        return undefined;
+      return options.lists?.restore(request, storedMs, text);
+    };
     const stored = await lookup(keyOf(request), maxStaleMs, tokens.aclsEnabled(), maxAgeMs, restore);
     return (
       stored ?? (isViewUsable ? markedStale(viewed, Math.floor(viewAgeMs), viewed.contactMs) : undefined)
@@ -147,7 +158,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS + (options.allowanceMs?.() ?? 0);
     if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, graceMs, outage)))) {
       // Recalling may have to validate the token, which can take longer than the read.
-      const recalled = recall(request, maxStaleMs);
+      const recalled = recall(request, maxStaleMs, attempt);
       const stored = await (attempt ? Promise.race([recalled, attempt.then(() => undefined)]) : recalled);
       if (stored !== undefined || isHopeless()) {
         discard(attempt);
