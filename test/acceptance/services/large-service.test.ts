@@ -44,6 +44,7 @@ async function start(program?: string) {
   const tokens = { [program ? 'master' : 'initial_management']: cluster.token, agent: cluster.token };
   const settings = {
     primary_datacenter: 'dc1',
+    ui: true,
     acl: { ...acl, tokens },
     ...(!program && !cgroups[0] && { limits: { memory_max_bytes: LIMIT_BYTES } }),
   };
