@@ -19,7 +19,7 @@
  * `--without` measures how much of the steady state's usage a part costs: tls, acls, settings,
  * second-prometheus, handshakes or watches. It may be repeated. Two parts take five minutes per product.
  * `--one-service` registers one service with an instance on each of 10,000 nodes instead, and measures the steady state with
- * one status change per second. With `--seconds 60`, a product takes two minutes.
+ * one status change per second. With `--seconds 60`, a product takes under three minutes.
  * `--lookups` then measures the first DNS lookup after a change instead, by default with 4,000 instances, in one minute.
  * PROCONSUL_PROMETHEUS names the Prometheus binary. Without HTTPS, each server opens one connection per target
  * (`ulimit -n`).

@@ -31,6 +31,8 @@ export interface ReadHandler<Args, Result> {
    * @throws ConsulError or Refusal
    */
   query(tables: Tables, args: Args): HandlerResult<Result> | Steps<HandlerResult<Result>>;
+  /** Replaces `query` if a recent result for these arguments had a `basis`. It must give the same result. */
+  derive?(tables: Tables, args: Args, earlier: QueryResult<Result>): Steps<HandlerResult<Result>>;
   /** Replaces `query` if the view's result cannot be derived from the unfiltered one. Returns undefined if it can. */
   queryVisible?(tables: Tables, args: Args, view: AclView): Steps<HandlerResult<Result>> | undefined;
   /** Replaces `query` and the response filter for ACL-filtered callers, where hidden items are costly to build. */

@@ -13,6 +13,8 @@ export interface QueryResult<T> {
   readonly topics: readonly Topic[];
   /** Topics that invalidate the value (for example its order) without raising the index or waking queries. */
   readonly unwatched?: readonly Topic[];
+  /** The index from whose changes the next result can be derived. It asks for this one to be kept for that. */
+  readonly basis?: number | undefined;
   /** Whether ACL filtering removed any items. */
   readonly isFiltered?: boolean;
   /** Approximate retained size of the value, used to bound caches. */

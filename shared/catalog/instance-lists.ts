@@ -106,15 +106,15 @@ export function compareInstances(a: InstanceSummary, b: InstanceSummary): number
 }
 
 /** Removes the `changed` instances from a sorted list, and inserts `added`. */
-export function withChanges(
-  list: Instances,
+export function withChanges<Entry extends InstanceSummary>(
+  list: readonly Entry[],
   changed: readonly InstanceName[],
-  added: Instances,
-): Difference<InstanceSummary> & { readonly items: Instances } {
+  added: readonly Entry[],
+): Difference<Entry> & { readonly items: readonly Entry[] } {
   if (changed.length + added.length === 0) return { items: list, removed: [], added };
   const items = list.slice();
-  const removed: InstanceSummary[] = [];
-  const replace = (node: string, id: string, ...entries: InstanceSummary[]) => {
+  const removed: Entry[] = [];
+  const replace = (node: string, id: string, ...entries: Entry[]) => {
     const at = positionOf(items, node, id);
     const found = items[at];
     removed.push(...items.splice(at, found && compareTo(found, node, id) === 0 ? 1 : 0, ...entries));

@@ -1,6 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { randomInt } from '../../../shared/env.ts';
 import type { PreparedQueryDefinition, QueryService } from '../../../shared/model/prepared-query.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
+import { runToCompletion } from '../../lib/steps.ts';
 import {
+  catalogDeregister,
   catalogRegister,
   coordinateUpdate,
   preparedQueryApply,
@@ -13,7 +17,15 @@ import {
   sessionDestroy,
 } from '../../rpc/endpoints.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
-import { check, preparedQuery, registration, service, sessionArgs } from '../testing/samples.ts';
+import {
+  check,
+  deregistration,
+  preparedQuery,
+  registration,
+  service,
+  sessionArgs,
+} from '../testing/samples.ts';
+import { preparedQueryHandlers } from './prepared-query.ts';
 
 let harness: Harness;
 beforeEach(() => {
@@ -238,4 +250,37 @@ describe('an execution', () => {
   it('of an unknown query fails', () => {
     expect(() => execute({ query: 'none' })).toThrow('Query not found');
   });
+});
+
+it("a large service's matches are derived from the last ones, and equal those of a complete evaluation", async () => {
+  const random = new SeededRandom(1);
+  const pick = (...choices) => choices[randomInt(random, choices.length)];
+  const register = (n: number) =>
+    harness.write(
+      catalogRegister,
+      registration(pick(`n${n}`, `N${n}`), {
+        NodeMeta: { rack: pick('a', 'a', 'b') },
+        Service: service('web', pick('web', 'web', 'web', 'db'), { Tags: pick(['x'], ['x'], []) }),
+        Check: check('c', pick('passing', 'warning', 'critical'), { ServiceID: pick('web', '') }),
+      }),
+    );
+  for (let n = 0; n < 800; n++) register(n);
+  const criteria = { Tags: ['x'], NodeMeta: { rack: 'a' } };
+  const ID = create(preparedQuery('q', {}, criteria));
+  const handler = preparedQueryHandlers.find(({ endpoint }) => endpoint === preparedQueryExecute);
+  const args = { query: 'q', connect: false, near: '', agentNode: '', sourceAddress: '' };
+  const read = async () => (await harness.readCache.current(handler, args)).found.value.nodes;
+  let before = await read();
+  for (let round = 0; round < 150; round++) {
+    const n = randomInt(random, 820);
+    if (round % 5 === 0) harness.write(catalogDeregister, deregistration(`n${n}`));
+    else register(n);
+    const query = preparedQuery('q', { ID }, { ...criteria, OnlyPassing: true });
+    if (round === 100) harness.write(preparedQueryApply, { op: 'update', query });
+    const nodes = await read();
+    expect(nodes).toEqual(runToCompletion(handler.query(harness.store.tables, args)).value.nodes);
+    const known = new Set(before);
+    if (round !== 100) expect(nodes.filter((entry) => !known.has(entry)).length).toBeLessThan(2);
+    before = nodes;
+  }
 });

@@ -11,6 +11,8 @@ import type {
 } from '../../../shared/model/prepared-query.ts';
 import { PatternError } from '../../lib/filter/pattern.ts';
 import { refuseCostlyGroups } from '../../lib/filter/template-pattern.ts';
+import type { Steps } from '../../lib/steps.ts';
+import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   preparedQueryApply,
   preparedQueryExecute,
@@ -31,7 +33,7 @@ import {
   setQuery,
 } from '../../state/prepared-queries/prepared-queries.ts';
 import { queryMatches } from '../../state/prepared-queries/query-matches.ts';
-import { resultFrom } from '../../state/query-result.ts';
+import { type QueryResult, resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import { type Command, logCommand } from '../commands/commands.ts';
@@ -72,16 +74,12 @@ export const preparedQueryHandlers = [
     indexOf: () => 1,
     topics: [topic.queries],
   })),
-  selectingRecords(
-    readFromTables(preparedQueryExecute, (tables, args) => {
-      const query = resolved(tables, args.query);
-      return queryMatches(tables, query.Service, query.DNS, args.connect, args);
-    }),
-  ),
-  selectingRecords(
-    readFromTables(preparedQueryExecuteRemote, (tables, args) =>
-      queryMatches(tables, { ...args.service, Near: '' }, args.dns, args.connect, NOT_NEAR),
-    ),
+  execution(preparedQueryExecute, (tables, args, earlier) => {
+    const query = resolved(tables, args.query);
+    return queryMatches(tables, query.Service, query.DNS, args.connect, args, earlier);
+  }),
+  execution(preparedQueryExecuteRemote, (tables, args, earlier) =>
+    queryMatches(tables, { ...args.service, Near: '' }, args.dns, args.connect, NOT_NEAR, earlier),
   ),
   {
     ownershipKeys: (args: QueryApplyArgs) => {
@@ -92,11 +90,18 @@ export const preparedQueryHandlers = [
   },
 ];
 
-function selectingRecords<Args extends { readonly records?: Records }>(
-  handler: ReadHandler<Args, QueryMatches>,
+function execution<Args extends { readonly records?: Records }>(
+  endpoint: ReadEndpoint<Args, QueryMatches>,
+  query: (
+    tables: Tables,
+    args: Args,
+    earlier?: QueryResult<QueryMatches>,
+  ) => Steps<QueryResult<QueryMatches>>,
 ): ReadHandler<Args, QueryMatches> {
   return {
-    ...handler,
+    endpoint,
+    query,
+    derive: query,
     sample: ({ records, ...args }) =>
       records && { args, draw: (matches, random) => selectRecords(matches, records, random) },
   };

@@ -42,6 +42,8 @@ export interface UnfilteredCache {
   /** Returns a cached result that was valid at that moment. */
   cachedAt(moment: PointInTimeView, key: string): QueryResult<unknown> | undefined;
   store(query: StateQuery, key: string, found: TimedResult): void;
+  /** Returns an outdated result that has a `basis`. */
+  earlier?(key: string): QueryResult<unknown> | undefined;
 }
 
 /** An incremental query in progress. Requests that arrive after a state change share the next run. */
@@ -119,8 +121,11 @@ export class QueryRunner {
   *#evaluate({ args, handler, view }: StateQuery, moment: PointInTimeView): Steps<QueryResult<unknown>> {
     if (view !== undefined) return yield* this.#evaluateFiltered(handler, args, view, moment);
     try {
+      const earlier = handler.derive && this.#cache.earlier?.(keyOf({ handler, args, view }));
       // The endpoint's name fixes the type of its arguments.
-      const evaluated = handler.query(moment.tables, args as never);
+      const evaluated =
+        (earlier && handler.derive?.(moment.tables, args as never, earlier)) ??
+        handler.query(moment.tables, args as never);
       return isSteps(evaluated) ? yield* evaluated : evaluated;
     } catch (thrown) {
       throw thrown instanceof Refusal ? refused(thrown.message) : thrown;

@@ -47,6 +47,9 @@ const RELEASE_MS = 2;
 /** All results expire at this interval, which bounds the effect of a missed invalidation. */
 const MAX_AGE_MS = 30_000;
 
+/** Few services are large enough for their results to have a `basis`. */
+const MAX_EARLIER = 16;
+
 /** The size assumed for a result without `weightBytes`. */
 const DEFAULT_WEIGHT_BYTES = 512;
 
@@ -85,6 +88,8 @@ export class ReadCache {
   readonly #slices: TimeSlicer;
   readonly #runner: QueryRunner;
   readonly #dirty = new Map<Entry, boolean>();
+  /** The last results that have a `basis`. They expire with the others, so that no derivation is older. */
+  readonly #earlier = new LruCache<string, QueryResult<unknown>>(MAX_EARLIER);
   #expiry: Timer | undefined;
 
   constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, scheduler?: Scheduler) {
@@ -100,6 +105,7 @@ export class ReadCache {
     this.#waits = new BlockingQueries(env, limits.maxWaiters);
     this.#slices = new TimeSlicer(env.clock, scheduler);
     this.#runner = new QueryRunner(store, this.#slices, {
+      earlier: (key) => this.#earlier.get(key),
       cachedAt: (moment, key) => this.#cachedAt(moment, key),
       store: (query, key, found) => {
         if (!this.#entries.has(key)) this.#cache(query, key, found);
@@ -242,6 +248,10 @@ export class ReadCache {
   #cache(query: StateQuery, key: string, found: TimedResult): Entry {
     const cached = this.#entries.get(key);
     if (cached?.result.found === found.result) return cached;
+    if (found.result.basis !== undefined && query.view === undefined) {
+      this.#earlier.set(key, found.result);
+      this.#expiry ??= this.#clock.setTimer(MAX_AGE_MS, () => this.#expireAll());
+    }
     const keeper: CacheHooks = {
       slices: this.#slices,
       rendered: (bytes) => {
@@ -276,6 +286,7 @@ export class ReadCache {
 
   /** All at once, because a filtered result is as old as the one it derives from. Waiters keep waiting. */
   #expireAll(): void {
+    this.#earlier.clear();
     for (const entry of this.#entries.values()) {
       entry.version = -1;
       this.#touched(entry, 'forgotten');
