@@ -67,7 +67,8 @@ interface ListRead {
 
 export function createLargeLists({ memory, isConsul, isLongRunning, clock }: LargeListsOptions): LargeLists {
   const copies = new ListCopies<object>(memory, clock, isLongRunning);
-  memory.onShortage(() => copies.dropIdle());
+  // A Worker has no views that would retain a copy.
+  memory.onShortage(() => (isLongRunning ? copies.dropIdle() : copies.dropIdle(0)));
   const reloading = new Set<string>();
   const restoring = new Map<string, Promise<ParsedList>>();
 

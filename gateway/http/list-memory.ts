@@ -22,8 +22,9 @@ export class ListMemory implements CopyBudget {
   readonly #limitBytes: () => number;
   #keptBytes = 0;
   #arrivingBytes = 0;
-  #isCharged = true;
-  readonly #reclaimers: (() => void)[] = [];
+  /** The account whose remainder this is. */
+  #parent: ListMemory | undefined;
+  #reclaimers: (() => void)[] = [];
 
   /** @param assumedBytes applies unless the program has limited `requestMemory` */
   constructor(assumedBytes: number) {
@@ -43,7 +44,7 @@ export class ListMemory implements CopyBudget {
 
   add(bytes: number): void {
     this.#keptBytes += bytes;
-    if (this.#isCharged) requestMemory.addToTotal(bytes, bytes);
+    if (this.#parent === undefined) requestMemory.addToTotal(bytes, bytes);
   }
 
   /** @returns whether the bytes fit. They are counted either way */
@@ -53,14 +54,14 @@ export class ListMemory implements CopyBudget {
   }
 
   isExceeded(): boolean {
-    return this.#isShort(() => this.#keptBytes > SHARE.kept * this.#limitBytes());
+    return this.#isShort(() => this.#allKeptBytes() > SHARE.kept * this.#limitBytes());
   }
 
   /** An account of what is left, for one Workers request. A cancelled request could not release a shared one. */
   remainder(): ListMemory {
     const own = new ListMemory(this.#limitBytes());
-    own.#keptBytes = this.#keptBytes;
-    own.#isCharged = false;
+    own.#parent = this;
+    own.#reclaimers = [...this.#reclaimers];
     return own;
   }
 
@@ -70,7 +71,11 @@ export class ListMemory implements CopyBudget {
   }
 
   #roomBytes(): number {
-    return SHARE.all * this.#limitBytes() - this.#keptBytes - this.#arrivingBytes;
+    return SHARE.all * this.#limitBytes() - this.#allKeptBytes() - this.#arrivingBytes;
+  }
+
+  #allKeptBytes(): number {
+    return this.#keptBytes + (this.#parent === undefined ? 0 : this.#parent.#keptBytes);
   }
 
   #isShort(isShort: () => boolean): boolean {

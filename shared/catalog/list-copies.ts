@@ -130,7 +130,7 @@ export class ListCopies<Item extends object = InstanceSummary> {
     this.#count(added, 1);
     this.#count(removed, -1);
     if (this.#budget.isExceeded()) this.dropIdle();
-    const fits = !this.#budget.isExceeded();
+    const fits = !this.#budget.isExceeded() && this.#held.has(key);
     if (fits) lineages.set(copy.items, lineage);
     else this.delete(key);
     return fits;
