@@ -137,6 +137,7 @@ describe('a watch', () => {
   test.each([
     ['a small response', 'x', 7, 250],
     ['a large response', 'x'.repeat(1_000_000), 7, 2250],
+    ['a list of 30,000 instances', 'x'.repeat(40_000_000), 7, 15_000],
     ['a response without an index', 'x', undefined, 10_000],
   ])('delays the next request after %s', async (_name, text, index, delayMs) => {
     watch();

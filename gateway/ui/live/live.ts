@@ -75,6 +75,8 @@ const STALE_POLL_MS = 2000;
 /** The minimum delay between requests, which limits the render rate. Larger responses add to it proportionally. */
 const GAP_MS = 250;
 const CHARACTERS_PER_MS = 500;
+/** The page counts as current meanwhile. */
+const MAX_GAP_MS = 15_000;
 /** Each request for an endpoint that the servers lack or have disabled is logged, and may count towards a gateway's error rate. */
 const UNSUPPORTED_PAUSE_MS = 600_000;
 const BACKOFF: Backoff = { initialMs: 1000, maxMs: 30_000, jitter: [1, 0.5] };
@@ -134,7 +136,7 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
         state.error = undefined;
         state.retryAtMs = undefined;
         onChange();
-        const gapMs = GAP_MS + text.length / CHARACTERS_PER_MS;
+        const gapMs = Math.min(MAX_GAP_MS, GAP_MS + text.length / CHARACTERS_PER_MS);
         if (isStale) return { index: undefined, pauseMs: STALE_POLL_MS + gapMs };
         if (isDue) return { index: undefined, pauseMs: gapMs };
         if (index === undefined || request.isPolled)
