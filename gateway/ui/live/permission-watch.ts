@@ -3,9 +3,13 @@
  * would keep showing what the token may no longer read.
  */
 
+import { createContext } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { REVALIDATE_MS } from '../../../shared/http/permission-epoch.ts';
 import { useLive, useScope } from '../scope.ts';
+
+/** Counts the changes of the token's permissions, for data that no watch reads again. */
+export const PermissionEpoch = createContext(0);
 
 interface PermissionWatchProps {
   /** The page's datacenter, unless it is the agent's own. */

@@ -7,7 +7,7 @@ import { addressPath } from '../address.ts';
 import { parseJson } from '../api.ts';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { Connection, PartialView } from '../live/connection.tsx';
-import { PermissionWatch } from '../live/permission-watch.ts';
+import { PermissionEpoch, PermissionWatch } from '../live/permission-watch.ts';
 import type { Watches } from '../live/watches.ts';
 import { stringList } from '../model.ts';
 import { ROUTES, routesFor } from '../routes.ts';
@@ -105,7 +105,9 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
           </Loaded>
         ) : (
           <PermissionsContext.Provider value={isLoading ? 'loading' : ownPermissions}>
-            <Page key={hasPanes ? `${dc} ${section}` : path} section={section} parts={parts} />
+            <PermissionEpoch.Provider value={epoch}>
+              <Page key={hasPanes ? `${dc} ${section}` : path} section={section} parts={parts} />
+            </PermissionEpoch.Provider>
           </PermissionsContext.Provider>
         )}
       </main>

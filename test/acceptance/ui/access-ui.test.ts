@@ -47,6 +47,7 @@ const replicated = ({ AccessorID }) =>
 beforeAll(async () => {
   const settings = (acl: object) => ({
     primary_datacenter: 'dc1',
+    undo_window: '1h',
     performance: { raft_multiplier: 1 },
     acl: { enabled: true, default_policy: 'deny', ...acl },
   });
@@ -255,6 +256,34 @@ describe('a visit', () => {
     await call(`acl/policy/${ID}`, { Name, Rules: rules('web') });
     await hides('payments');
     await shows('Partial view');
+  });
+
+  test.each([
+    ['a key', 'dc1/kv/narrow/kept/edit', 'KEPT-SECRET'],
+    ['a key in another datacenter', 'dc2/kv/narrow/kept/edit', 'KEPT-SECRET'],
+    ['a folder', 'dc1/kv/narrow/', 'kept'],
+    ['an export', 'dc1/kv/narrow/?export', 'Download 1 key'],
+    ['an undo', 'dc1/timeline?key=narrow/gone', 'GONE-SECRET'],
+  ])('loses sight of %s when its policy is narrowed', async (name, path, secret) => {
+    const { ID, Name } = await policy(
+      `sight-of-${name.replaceAll(' ', '-')}`,
+      'key_prefix "" { policy = "write" }',
+    );
+    const team = await token('Team', [{ ID }]);
+    await replicated(team);
+    for (const dc of ['dc1', 'dc2']) await call(`kv/narrow/kept?dc=${dc}`, 'KEPT-SECRET');
+    await call('kv/narrow/gone', 'GONE-SECRET');
+    await remove('kv/narrow/gone');
+    await open(path, team.SecretID);
+    if (name === 'an undo') await page.press('Review or undo');
+    await shows(secret);
+    await page.until(
+      'the first check',
+      `performance.getEntriesByType('resource').filter(({ name }) => name.includes('/token/self')).length > 2`,
+    );
+    expect(await text()).toContain(secret);
+    await call(`acl/policy/${ID}`, { Name, Rules: 'key_prefix "other/" { policy = "write" }' });
+    await hides(secret);
   });
 });
 
@@ -498,7 +527,7 @@ describe('the live layer', () => {
 
   test.each([
     ['kv/vault/?export', 'Download'],
-    ['timeline/undo?kind=key&key=vault/&max-index=99999', 'proconsul undo'],
+    ['timeline/undo?kind=key&key=vault/&max-index=99999', 'No previous value'],
   ])('%s recovers from an outage', async (path, expected) => {
     await open('dc1/nodes');
     await shows('host');
