@@ -82,7 +82,7 @@ export function convertDraft(draft: Draft, form: ValueFormat): Draft | undefined
 export const plainFlags = ({ flags }: Draft): string => flags.replace(/^0+(?=\d)/, '');
 
 /** Whether both drafts encode the same bytes and flags. */
-function isSameDraft(a: Draft, b: Draft): boolean {
+export function isSameDraft(a: Draft, b: Draft): boolean {
   if (plainFlags(a) !== plainFlags(b)) return false;
   // JSON is compared as stored bytes, so that indentation is ignored.
   if (a.form === b.form && a.form !== 'json') return a.text === b.text;

@@ -299,6 +299,23 @@ describe('keys', () => {
     expect(page.visit.hasUnsavedWork).toBe(false);
   });
 
+  test.each([
+    ['one', 'Created a/b'],
+    ['other', 'The key already exists'],
+  ])('after a lost response, creating the value %s again says: %s', async (text, expected) => {
+    const page = await showPage(<KeyValue parts={['a', 'create']} />);
+    await page.type('#name', 'b');
+    await page.type('#value', text);
+    await page.type('#flags', '42');
+    page.nextResponse = new ApiError(0, 'reset');
+    await page.submit();
+    Object.defineProperty(page, 'nextResponse', {
+      get: () => responseOf(page.calls.at(-1).method === 'PUT' ? false : entry('b25l', 7)),
+    });
+    await page.submit();
+    await expect.poll(() => page.text() + page.journal).toContain(expected);
+  });
+
   test('creating a key never overwrites an existing one', async () => {
     const page = await showPage(<KeyValue parts={['a', 'create']} />);
     await page.type('#name', '../x');

@@ -4,10 +4,11 @@ import { useState } from 'preact/hooks';
 import { useDenial, writing } from '../acl/permissions.tsx';
 import { Note, PageHead } from '../components/parts.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
-import { checkDraft, type Draft } from '../kv/kv-editing.ts';
+import { checkDraft, type Draft, isSameDraft, MISSING_KEY } from '../kv/kv-editing.ts';
 import { KvForm } from '../kv/kv-form.tsx';
 import { keyPath, keyProblem, kvParts, parentFolder } from '../kv/kv-key.ts';
 import { useDraft, useScope } from '../scope.ts';
+import { readStored } from './key.tsx';
 
 const EMPTY: { name: string; draft: Draft } = { name: '', draft: { form: 'text', text: '', flags: '0' } };
 
@@ -40,13 +41,14 @@ export function NewKey({ folder }: { folder: string }) {
     try {
       // With cas=0, the write succeeds only if the key does not exist.
       const query = { dc, cas: 0, flags: checked.flags };
-      const response = await call({
-        method: 'PUT',
-        path: `/v1/kv/${keyPath(key)}`,
-        query,
-        body: checked.bytes,
-      });
-      if (response.text.trim() === 'true') {
+      const path = `/v1/kv/${keyPath(key)}`;
+      const response = await call({ method: 'PUT', path, query, body: checked.bytes });
+      // The failed attempt may have created the key, and only its response was lost.
+      const isOwn = async () => {
+        const stored = readStored(await call({ path, query: { dc } }));
+        return stored !== MISSING_KEY && isSameDraft(stored.draft, draft);
+      };
+      if (response.text.trim() === 'true' || (failure !== undefined && (await isOwn()))) {
         setInput(undefined);
         announce(`Created ${key}`);
         go(hrefOfKey);
