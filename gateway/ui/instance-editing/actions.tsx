@@ -45,11 +45,12 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
     write: (send: Send, instance: RegisteredInstance) => Promise<unknown>,
   ) =>
     writer.run(targets.map((each) => ({ name: idOf(each.Definition), write: (send) => write(send, each) })));
-  const maintain = async (enable: boolean, reason: string, forMs?: number): Promise<void> => {
-    await run(enable ? active : inMaintenance, (send, each) =>
-      setMaintenance(send, each, enable, reason, forMs),
-    );
+  const maintain = async (enable: boolean, reason: string, forMs?: number): Promise<boolean> => {
+    const targets = enable ? active : inMaintenance;
+    let count = 0;
+    await run(targets, (send, each) => setMaintenance(send, each, enable, reason, forMs).then(() => count++));
     onDone(false);
+    return count === targets.length;
   };
   const remove = (): void => {
     const ids = doomed.flatMap(({ Definition, Source }) => (Source === 'floating' ? idOf(Definition) : []));
@@ -86,7 +87,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
         <StartMaintenance
           subject={pluralize(active.length, 'instance')}
           isDisabled={writer.isRunning}
-          start={(reason, forMs) => void maintain(true, reason, forMs)}
+          start={(reason, forMs) => maintain(true, reason, forMs)}
         />
       )}
       {inMaintenance.length > 0 && (

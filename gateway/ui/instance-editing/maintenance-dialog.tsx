@@ -3,32 +3,35 @@
 import { useState } from 'preact/hooks';
 import { Dialog } from '../components/dialogs.tsx';
 import { parseSpanMs } from '../format.ts';
+import { useDraft } from '../scope.ts';
 
 const MAX_DURATION_MS = 10 * 365 * 86_400_000;
+const EMPTY = { reason: '', duration: '' };
 
 interface StartMaintenanceProps {
   /** `3 instances` */
   readonly subject: string;
   readonly isDisabled?: boolean;
-  /** @param forMs undefined for maintenance without an end */
-  readonly start: (reason: string, forMs: number | undefined) => void;
+  /** Resolves to whether it was started. @param forMs undefined for maintenance without an end */
+  readonly start: (reason: string, forMs: number | undefined) => Promise<boolean>;
 }
 
 export function StartMaintenance({ subject, isDisabled, start }: StartMaintenanceProps) {
-  const [input, setInput] = useState<{ readonly reason: string; readonly duration: string }>();
-  const forMs = parseSpanMs(input?.duration ?? '');
-  const isValid = forMs === undefined ? !input?.duration.trim() : forMs > 0 && forMs <= MAX_DURATION_MS;
+  const [isOpen, setOpen] = useState(false);
+  const [input = EMPTY, setInput] = useDraft<typeof EMPTY>(`maintenance of ${subject}`);
+  const forMs = parseSpanMs(input.duration);
+  const isValid = forMs === undefined ? !input.duration.trim() : forMs > 0 && forMs <= MAX_DURATION_MS;
   return (
     <>
-      <button type="button" disabled={isDisabled} onClick={() => setInput({ reason: '', duration: '' })}>
+      <button type="button" disabled={isDisabled} onClick={() => setOpen(true)}>
         Start maintenance
       </button>
-      {input && (
+      {isOpen && (
         <Dialog
           title={`Start maintenance for ${subject}`}
-          onClose={(choice) => {
-            setInput(undefined);
-            if (choice === 'start') start(input.reason, forMs);
+          onClose={async (choice) => {
+            setOpen(false);
+            if (choice !== 'start' || (await start(input.reason, forMs))) setInput(undefined);
           }}
         >
           <p>An instance in maintenance is omitted from DNS responses, and the API reports it as critical.</p>

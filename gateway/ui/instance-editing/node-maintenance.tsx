@@ -32,12 +32,18 @@ export function NodeMaintenance({ node: { name, ownChecks } }: { node: NodeEntry
         To start or end maintenance, use a gateway in {dc}, or run <code>proconsul maint</code> on the node.
       </p>
     );
-  const maintain = (enable: boolean, reason = '', forMs?: number): void => {
+  const maintain = async (enable: boolean, reason = '', forMs?: number): Promise<boolean> => {
     setFailure(undefined);
     const query = { ...maintenanceQuery(enable, forMs), reason };
-    send({ method: 'PUT', path: '/v1/agent/maintenance', query, headers: { [NODE_HEADER]: name } })
-      .catch(explainTimedRefusal)
-      .then(() => announce(`${enable ? 'Started' : 'Ended'} maintenance of ${name}`), setFailure);
+    const headers = { [NODE_HEADER]: name };
+    try {
+      await send({ method: 'PUT', path: '/v1/agent/maintenance', query, headers }).catch(explainTimedRefusal);
+      announce(`${enable ? 'Started' : 'Ended'} maintenance of ${name}`);
+      return true;
+    } catch (error) {
+      setFailure(error);
+      return false;
+    }
   };
   return (
     <>

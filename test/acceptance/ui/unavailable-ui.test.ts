@@ -231,7 +231,7 @@ describe.runIf(consul && hasTool('chromium'))('in front of Consul', () => {
     await page.until('the refusal', `document.body.innerText.includes('would never end it')`);
     expect(await reason()).toBeUndefined();
     await page.press('Start maintenance');
-    await page.type('#reason', 'disk');
+    await page.type('#for', '');
     await page.press('Start');
     await expect.poll(reason).toBe('disk');
     await page.press('End maintenance');
