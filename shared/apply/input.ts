@@ -2,7 +2,7 @@
 
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { Uint64 } from '../model/schema.ts';
-import { idPart, type Row } from './row.ts';
+import { type Column, idPart, type Row } from './row.ts';
 
 /** The limit for all files of one run together. */
 export const MAX_INPUT_BYTES = 16 * 1024 * 1024;
@@ -27,6 +27,8 @@ export type ServiceInput =
       readonly needsAddress?: boolean;
       /** Meta keys whose values the plan must not show. */
       readonly secretKeys?: readonly string[];
+      /** Check columns whose empty cells stand for the registered values. */
+      readonly keptColumns?: readonly Column[];
     }
   | {
       readonly location: string;

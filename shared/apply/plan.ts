@@ -25,7 +25,7 @@ import {
   register,
   type Send,
 } from './registry.ts';
-import { definitionOfRow, type Row, rowId, rowProblems } from './row.ts';
+import { definitionOfRow, type Row, rowId, rowProblems, withKeptChecks } from './row.ts';
 import { shownId, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
@@ -198,7 +198,10 @@ const isSecretKey = (key: string, secretKeys: readonly string[]): boolean =>
   secretKeys.includes(key) || isCredentialName(key);
 
 function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
-  const wanted = 'row' in input ? definitionOfRow(withExactMeta(input.row, base), base) : input.definition;
+  const wanted =
+    'row' in input
+      ? definitionOfRow(withKeptChecks(withExactMeta(input.row, base), base, input.keptColumns), base)
+      : input.definition;
   if ('isTarget' in input) return { ...withScrapeTag(wanted, base), ID: idOf(base ?? wanted) };
   if (base === undefined) return wanted;
   const sidecar = wanted.Connect?.SidecarService;

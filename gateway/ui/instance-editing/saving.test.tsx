@@ -9,6 +9,7 @@ import { ImportPage } from './import.tsx';
 import { InstancePage } from './instance.tsx';
 import { InstanceList } from './list.tsx';
 import { scrapeConfig } from './scrape-config.tsx';
+import { BackgroundWrites } from './writer.tsx';
 
 const WEB = {
   ID: 'web',
@@ -215,6 +216,18 @@ describe('the page of an instance', () => {
     await expect.poll(() => page.calls.at(-1)?.query.for).toBe(sent);
   });
 
+  test('keeps the reason for maintenance until it is written', async () => {
+    const page = await show(<InstancePage id="web" />, [instanceOf(WEB)]);
+    await page.press('Start maintenance');
+    await page.type('#reason', 'disk');
+    await page.show(<InstancePage id="web" />);
+    await page.load();
+    await page.press('Start maintenance');
+    expect(page.find('#reason').value).toBe('disk');
+    await page.confirm();
+    await expect.poll(() => page.visit.hasUnsavedWork).toBe(false);
+  });
+
   test('shows the end of maintenance in local time', async () => {
     const entry = {
       Index: 1,
@@ -238,10 +251,40 @@ describe('the import', () => {
     await page.shows('Default service name');
   };
 
-  test('warns before it removes checks, and about a name with a dot', async () => {
+  test('of the same sheet again changes nothing, although its checks were chosen in the preview', async () => {
+    const SHEET = 'Service;Host;Port\nweb;10.0.0.1;80';
+    const first = await show(<ImportPage />, []);
+    await preview(first, SHEET);
+    await first.change('[name=check]', 'http');
+    await first.press('Apply 1 change');
+    const Checks = [{ HTTP: 'http://10.0.0.1:80/', Interval: 10e9 }];
+    const { Check: _, ...written } = await first.written();
+    const page = await show(<ImportPage />, [instanceOf({ ...written, Checks })]);
+    await preview(page, SHEET);
+    expect(page.text()).toContain('Apply 0 changes');
+  });
+
+  test('keeps and moves the checks of a sheet without check columns', async () => {
     const page = await show(<ImportPage />, [instanceOf(WEB)]);
-    await preview(page, 'name;id;address;port\nweb;web;10.0.0.1;80\napi.v2;api;10.0.0.2;80');
-    expect.soft(page.text()).toContain('health checks will be removed from web');
+    await preview(page, 'name;id;address;port\nweb;web;10.0.0.1;81');
+    expect.soft(page.text()).not.toMatch(/interval: /);
+    await page.press('Apply 1 change');
+    expect(targets(await page.written())).toEqual(targets(WEB).map((each) => each.replace(':80', ':81')));
+  });
+
+  test('removes checks only for an empty cell or on request, and warns of it', async () => {
+    const page = await show(<ImportPage />, [instanceOf(WEB)]);
+    await preview(page, 'name;id;address;port;check.tcp\nweb;web;10.0.0.1;80;');
+    await page.shows('health checks will be removed from web');
+    page.find('[name=keepsChecks]').checked = false;
+    await page.change('[name=keepsChecks]');
+    await page.press('Apply 1 change');
+    expect(targets(await page.written())).toEqual(['10.0.0.1:80/web']);
+  });
+
+  test('warns about a name with a dot', async () => {
+    const page = await show(<ImportPage />, []);
+    await preview(page, 'name;id;address;port\napi.v2;api;10.0.0.2;80');
     expect(page.text()).toContain('DNS will not find "api.v2"');
   });
 
@@ -274,6 +317,13 @@ describe('the import', () => {
     await preview(page, 'name;address;Rack\na;10.0.0.1;80');
     expect(page.text()).toContain('a at 10.0.0.1, rack=80');
   });
+});
+
+test('the progress of a bulk write has one number format', async () => {
+  const page = await showPage(<BackgroundWrites />);
+  const job = { isRunning: true, isBackground: true, written: 5055, total: 5055, failures: [] };
+  page.visit.report({ ...job, controller: new AbortController() });
+  await expect.poll(page.text).toContain('Applied 5,055 of 5,055 changes');
 });
 
 test('a Meta key does not overwrite the label service', () => {

@@ -30,7 +30,7 @@ export function TablePreview({ table, layout, ...props }: OptionsProps & { table
       change={(value) => change({ ...options, [name]: value })}
     />
   );
-  const checkbox = (name: 'allowsAgentAddress' | 'allowsCredentials', label: string) => (
+  const checkbox = (name: 'allowsAgentAddress' | 'allowsCredentials' | 'keepsChecks', label: string) => (
     <label>
       <input
         type="checkbox"
@@ -63,7 +63,7 @@ export function TablePreview({ table, layout, ...props }: OptionsProps & { table
           label="Check each row's address and port"
           name="check"
           value={check?.protocol ?? ''}
-          options={[['', 'No check'], ...PROTOCOLS.map((each) => [each, each.toUpperCase()] as const)]}
+          options={[['', 'No new check'], ...PROTOCOLS.map((each) => [each, each.toUpperCase()] as const)]}
           change={(value) => {
             const protocol = PROTOCOLS.find((each) => each === value);
             change({ ...options, check: protocol && { protocol, path: check?.path ?? '' } });
@@ -80,6 +80,7 @@ export function TablePreview({ table, layout, ...props }: OptionsProps & { table
         )}
       </div>
       <div class="actions">
+        {checkbox('keepsChecks', 'Keep registered checks that have no column')}
         {checkbox('allowsAgentAddress', "Give rows without an address their agent's address")}
         {sections.some(({ columns }) => columns.some(({ isCredential }) => isCredential)) &&
           checkbox('allowsCredentials', 'Allow storing credentials')}

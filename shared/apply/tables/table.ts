@@ -4,7 +4,7 @@
  */
 
 import { emptyInput, FLAGS_HINT, type Input, type InputBuilder } from '../input.ts';
-import type { Row } from '../row.ts';
+import { COLUMNS, type Row } from '../row.ts';
 import { cellText, type Table, type TableRow } from './cells.ts';
 import { looksLikeHost, looksLikePort, looksLikeUrl } from './content.ts';
 import { flagsForHeader, headerAdvice } from './header-advice.ts';
@@ -81,6 +81,9 @@ function readSection(context: SectionContext, input: InputBuilder): void {
   const secretKeys = columns
     .filter(({ isCredential }) => isCredential)
     .map(({ field, metaField }) => (field.startsWith(META) ? field : metaField).slice(META.length));
+  const keptColumns = COLUMNS.filter(
+    (column) => options.keepsChecks && column.startsWith('check.') && !has(columns, column),
+  );
   const read = new Map<TableRow, Row>();
   for (const each of section.rows) {
     const location = `${table.name}, row ${each.number}`;
@@ -88,7 +91,7 @@ function readSection(context: SectionContext, input: InputBuilder): void {
     if (typeof row === 'string') input.problems.push(location + row);
     else {
       read.set(each, row);
-      input.services.push({ location, row, needsAddress, secretKeys });
+      input.services.push({ location, row, needsAddress, secretKeys, keptColumns });
     }
   }
   const warn = (message: string, test: (row: Row, source: TableRow) => unknown): void => {

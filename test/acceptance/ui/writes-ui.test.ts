@@ -110,6 +110,17 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     }
   });
 
+  test('the largest flags can be read in full', async () => {
+    await put('flagged?flags=18446744073709551615', '1');
+    await open('kv/flagged/edit');
+    await expectUsable('Flags');
+    const hiddenPx = `((field) => field.scrollWidth - field.clientWidth)(document.querySelector('#flags'))`;
+    expect(await page.evaluate(`[document.querySelector('#flags').value, ${hiddenPx}]`)).toEqual([
+      '18446744073709551615',
+      0,
+    ]);
+  });
+
   test('each of two deletions in one minute can be undone', async () => {
     let round = 0;
     const folder = await eventually(async () => {
@@ -158,6 +169,26 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     const after = await stored('big/');
     expect([after['big//odd'], after['big/0'] === large]).toEqual(['late', true]);
     await remove('big/');
+  });
+
+  test('a second import of a sheet keeps the checks that the first one added', async () => {
+    const preview = async () => {
+      await open('instances/import');
+      await page.type('#cells', `Service;Host;Port\nsheet;127.0.0.1;${cluster.firstGateway.port}`);
+      await page.press('Preview');
+      await shows('Default service name');
+    };
+    await preview();
+    await page.evaluate(`Object.assign(document.querySelector('[name=check]'), { value: 'tcp' })
+      .dispatchEvent(new Event('change'))`);
+    await page.press('Apply 1 change');
+    await shows('Applied 1 of 1');
+    await preview();
+    await expectUsable('Apply 0 changes');
+    await page.click('[name=keepsChecks]');
+    await expectUsable('health checks will be removed from sheet');
+    await page.press('Cancel');
+    await call(`agent/service/deregister/sheet-127.0.0.1-${cluster.firstGateway.port}`, '');
   });
 
   describe('during an election', () => {
