@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { noPathToDatacenter } from '../../shared/errors.ts';
+import { ConsulError, noPathToDatacenter } from '../../shared/errors.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
+import { replyTooLarge } from '../rpc/whole-replies.ts';
 import type { DatacenterReader, QueryExecution } from './execution.ts';
 import { executeQuery } from './execution.ts';
 
@@ -171,6 +172,21 @@ describe('failover', () => {
       KNOWN,
     );
     expect(executed).toMatchObject({ datacenter: 'dc3', failovers: 2 });
+  });
+
+  it.each([replyTooLarge(), new ConsulError('rate-limited', 429, 'rate limit exceeded')])(
+    'reports a $code refusal unless another datacenter has instances',
+    async (refusal) => {
+      const failover = { ...NO_FAILOVER, NearestN: 3 };
+      await expect(run(failover, { dc2: refusal, dc3: noPathToDatacenter() }, KNOWN)).rejects.toBe(refusal);
+      const { executed } = await run(failover, { dc2: refusal, dc4: 'y' }, KNOWN);
+      expect(executed).toMatchObject({ datacenter: 'dc4', failovers: 3 });
+    },
+  );
+
+  it('returns no nodes if the only other datacenter is unreachable', async () => {
+    const { executed } = await run({ ...NO_FAILOVER, NearestN: 1 }, { dc2: noPathToDatacenter() }, KNOWN);
+    expect(executed).toMatchObject({ nodes: [], datacenter: 'dc1', failovers: 1 });
   });
 
   it('returns no nodes if no datacenter has any', async () => {

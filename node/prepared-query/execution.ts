@@ -5,6 +5,7 @@
 
 import { catchMaybe, chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import type { Random } from '../../shared/env.ts';
+import { type ConsulError, type ErrorCode, toConsulError } from '../../shared/errors.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches, RecordSelection } from '../../shared/model/prepared-query.ts';
 import { isUpgradeRequired } from '../rpc/call-level.ts';
@@ -54,11 +55,14 @@ export interface ExecutedQuery {
   readonly failovers: number;
 }
 
+/** The datacenter is reachable and may have instances, so an empty result would be wrong. */
+const REFUSALS: readonly ErrorCode[] = ['too-large', 'rate-limited'];
+
 /**
  * Skips failover datacenters that return an error.
  *
- * @throws ConsulError `not-found` for an unknown query, or the first datacenter's error; as a rejection if
- * `read` is asynchronous
+ * @throws ConsulError `not-found` for an unknown query, the first datacenter's error, or one of `REFUSALS` if no
+ * other datacenter has instances; as a rejection if `read` is asynchronous
  */
 export function executeQuery(
   read: DatacenterReader,
@@ -128,6 +132,7 @@ async function failOver(
   const known = await read(catalogListDatacenters, {}, '');
   let last = nothing;
   let failovers = 0;
+  let refusal: ConsulError | undefined;
   for (const { Datacenter: datacenter, Peer: peer } of failoverOrder(
     local.service.Failover,
     known,
@@ -145,12 +150,14 @@ async function failOver(
       remote = await readSelected(execution, datacenter, random, (more) =>
         read(preparedQueryExecuteRemote, { ...args, ...more }, datacenter),
       );
-    } catch {
-      // Fail over to the next target.
+    } catch (thrown) {
+      const error = toConsulError(thrown);
+      if (REFUSALS.includes(error.code)) refusal ??= error;
       continue;
     }
     if (remote.nodes.length > 0) return executedBy(remote, datacenter, execution.limit, random, failovers);
   }
+  if (refusal !== undefined) throw refusal;
   return { ...last, failovers };
 }
 
