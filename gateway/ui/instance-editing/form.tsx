@@ -111,7 +111,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       name={name}
       value={shown[name] ?? ''}
       placeholder={placeholder}
-      isReadOnly={name === 'id' && !isNew}
+      isReadOnly={isSaving || (name === 'id' && !isNew)}
       problem={problems.find(({ column }) => column === name)?.message}
       change={(value) => change({ ...edit, fields: { ...edit.fields, [name]: value } })}
     />
@@ -132,11 +132,13 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
         {field('warningWeight', 'Weight with a warning', '1')}
       </div>
       {field('tags', 'Tags', 'Separated by commas')}
-      <MetaFields
-        legend="Meta"
-        pairs={edit.meta ?? pairsOf(base)}
-        change={(meta) => change({ ...edit, meta })}
-      />
+      <div inert={isSaving}>
+        <MetaFields
+          legend="Meta"
+          pairs={edit.meta ?? pairsOf(base)}
+          change={(meta) => change({ ...edit, meta })}
+        />
+      </div>
       {checkSlots(base).map(({ name, kind, check }) => (
         <fieldset key={name} class="field-row check-fields" aria-label={`${kind} check ${check?.Name ?? ''}`}>
           {field(

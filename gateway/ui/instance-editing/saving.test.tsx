@@ -131,6 +131,14 @@ describe('the form', () => {
     expect(page.text()).toContain(warning);
   });
 
+  test('accepts no input that a waiting save would discard', async () => {
+    const page = await showPage(<InstanceForm template={WEB} editing={instanceOf(WEB)} />);
+    page.nextResponse = new Promise(() => {});
+    await page.submit();
+    const inputs = [...page.find('form').querySelectorAll('input, textarea, fieldset button')];
+    expect(inputs.filter((each) => !each.readOnly && !each.closest('[inert]')).length).toBe(0);
+  });
+
   test('refuses an interval without a check', async () => {
     const page = await edit({ ...WEB, Checks: [] });
     await page.type('[name$=interval]', '5s');

@@ -316,6 +316,14 @@ describe('keys', () => {
     await expect.poll(() => page.text() + page.journal).toContain(expected);
   });
 
+  test('a new key accepts no input that its waiting save would discard', async () => {
+    const page = await showPage(<KeyValue parts={['a', 'create']} />);
+    await page.type('#name', 'x');
+    page.nextResponse = new Promise(() => {});
+    await page.submit();
+    expect(['#name', '#value', '#flags'].filter((id) => !page.find(id).readOnly)).toEqual([]);
+  });
+
   test('creating a key never overwrites an existing one', async () => {
     const page = await showPage(<KeyValue parts={['a', 'create']} />);
     await page.type('#name', '../x');

@@ -73,6 +73,7 @@ export function NewKey({ folder }: { folder: string }) {
         change={(next) => change({ draft: next })}
         save={() => void save()}
         isJson={name.endsWith('.json') && draft.text !== ''}
+        isReadOnly={isBusy}
         above={
           <div class="field">
             <label for="name">Key{folder !== '' && ` in ${parentFolder(`${folder}x`)}`}</label>
@@ -81,6 +82,7 @@ export function NewKey({ folder }: { folder: string }) {
               autocomplete="off"
               spellcheck={false}
               required
+              readOnly={isBusy}
               value={name}
               aria-describedby="name-hint"
               onInput={(event) => change({ name: event.currentTarget.value })}
