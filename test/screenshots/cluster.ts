@@ -52,6 +52,7 @@ export async function startCluster(time: string): Promise<Cluster> {
     fixture.agent(name, {
       ...(server && { server, bootstrap_expect: SERVERS, ui_config: { enabled: true }, undo_window: '24h' }),
       node_id: `${String(fixture.agents.length + 1).repeat(8)}-20aa-4c1d-8e2f-0123456789ab`,
+      encrypt: Buffer.alloc(32, 'screenshots').toString('base64'),
       acl: {
         enabled: true,
         default_policy: 'deny',
