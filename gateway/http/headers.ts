@@ -61,6 +61,10 @@ export function requestHeaders(headers: HeaderList, clientAddress: string): Head
 
 function endToEnd(headers: HeaderList, clientAddress: string): string[] {
   const forwarded = withoutHeaders(headers, withConnectionOptions(headers, REQUEST_DROPPED));
+  // An agent on loopback would take the host name by which the gateway knows it for a browser's DNS rebinding.
+  for (let i = 1; i < forwarded.length; i += 2)
+    if (forwarded[i]?.startsWith('Mozilla/') && forwarded[i - 1]?.toLowerCase() === 'user-agent')
+      forwarded[i] = `proconsul-gateway ${forwarded[i]}`;
   const chain = [headerOf(headers, 'x-forwarded-for'), clientAddress].filter(Boolean);
   if (chain.length > 0) forwarded.push('X-Forwarded-For', chain.join(', '));
   return forwarded;
