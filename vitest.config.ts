@@ -89,7 +89,7 @@ export default defineConfig({
       }),
       // These need Vite's module runner, for JSX or to reload modules. Node runs the others faster by itself.
       project('unit-vite', { isolate: false }),
-      // These limit the process's `requestMemory`, in which other files leave the requests of abandoned simulations.
+      // These limit the process's `ledger`, in which other files leave the requests of abandoned simulations.
       project('unit-isolated'),
     ],
   },

@@ -62,7 +62,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
     // Opening a write session belongs to no client's request, so it is not traced.
     idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
     limit,
-    takingTurns(settings, upstream.clock),
+    takingTurns(settings, upstream.scheduler),
     // Views refresh through this stack, so the caches are created after it.
     conditionalReads(() => caches.retained),
     lists.layer,

@@ -190,10 +190,10 @@ export function createServices(runtime: Runtime): Services {
 
 /** All requests share the watched topics and the views. */
 function processParts(upstream: Upstream, layers: Layers, { ownsEventLoop }: Runtime): RuntimeParts {
-  const { clock, counters } = upstream;
-  const callers = new CallerTable(clock, (requests) => counters.delayed.add('waited', requests));
-  callers.scheduler.isSlicing = ownsEventLoop === true;
-  callers.scheduler.isSharing = ownsEventLoop === true;
+  const { clock, counters, scheduler } = upstream;
+  const callers = new CallerTable(clock, (requests) => counters.delayed.add('waited', requests), scheduler);
+  scheduler.isSlicing = ownsEventLoop === true;
+  scheduler.isSharing = ownsEventLoop === true;
   const changes = changesOf(layers.live, upstream, layers, WATCH_LINGER_MS);
   return {
     callers,

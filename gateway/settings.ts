@@ -3,7 +3,7 @@
 import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
 import { closestName } from '../shared/formats/closest-name.ts';
-import { MIN_MEMORY_LIMIT_BYTES } from '../shared/http/request-memory.ts';
+import { MIN_MEMORY_LIMIT_BYTES } from '../shared/load/limits.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
 import { REPORT_INTERVAL_MS } from '../shared/model/consumers.ts';
 import { otlpEndpoint } from '../shared/telemetry/otlp-endpoint.ts';

@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '../../shared/env.ts';
 import { FINGERPRINT_HEADER } from '../../shared/http/permission-epoch.ts';
-import { requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { turns } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
@@ -134,9 +134,9 @@ function setUp({ sendsChanges = true, isLongRunning = true, count = COUNT } = {}
 }
 
 function limitMemory(bytes: number) {
-  requestMemory.limitBytes = bytes;
+  ledger.limitBytes = bytes;
   onTestFinished(() => {
-    requestMemory.limitBytes = Number.POSITIVE_INFINITY;
+    ledger.limitBytes = Number.POSITIVE_INFINITY;
   });
 }
 
@@ -191,24 +191,24 @@ test('a change that no response reports is found within five minutes', async () 
 test('a service that shrinks is read in the plain form again, and its copy is released', async () => {
   const { change, start, pass } = setUp();
   const { json } = start();
-  const usedBytes = requestMemory.usedBytes;
+  const usedBytes = ledger.usedBytes;
   await json(SD);
-  expect(requestMemory.usedBytes).toBeGreaterThan(usedBytes + 100 * COUNT);
+  expect(ledger.usedBytes).toBeGreaterThan(usedBytes + 100 * COUNT);
   for (let n = 2; n < COUNT; n++) change(n);
   await pass(1000);
   expect(await json(SD)).toHaveLength(2);
   await pass(300_000);
   expect(await json(SD)).toHaveLength(2);
-  expect(requestMemory.usedBytes).toBeLessThan(usedBytes + 10 * COUNT);
+  expect(ledger.usedBytes).toBeLessThan(usedBytes + 10 * COUNT);
 });
 
 test('the copies for several tokens share their entries', async () => {
   const { json } = setUp().start();
-  const before = requestMemory.usedBytes;
+  const before = ledger.usedBytes;
   await json(SD, 'ann');
-  const firstBytes = requestMemory.usedBytes - before;
+  const firstBytes = ledger.usedBytes - before;
   await json(SD, 'bob');
-  expect(requestMemory.usedBytes - before).toBeLessThan(1.05 * firstBytes);
+  expect(ledger.usedBytes - before).toBeLessThan(1.05 * firstBytes);
 });
 
 test('a restarted gateway answers from the stored list during an outage, but not for another token or a client', async () => {

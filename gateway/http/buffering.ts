@@ -1,26 +1,25 @@
 /** Receives the whole of a streamed response, within the memory limit. */
 
 import { collect } from '../../shared/http/body.ts';
-import { responseMemory } from '../../shared/http/response-memory.ts';
+import { fitsResponse } from '../../shared/load/large-reads.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import type { ListMemory } from './list-memory.ts';
 import { type BufferedResponse, discard, isBuffered, type UpstreamResponse } from './message.ts';
 
 /** @returns the response, buffered if its size and the memory allow */
 export async function tryBuffering(response: UpstreamResponse, maxBytes: number): Promise<UpstreamResponse> {
   if (isBuffered(response)) return response;
-  let heldBytes = response.bufferedBytes ?? 0;
-  responseMemory.add(heldBytes);
+  const held = ledger.charge('response', response.bufferedBytes);
   try {
     const body = await collect(response.body, maxBytes, (bytes) => {
-      heldBytes += bytes;
-      responseMemory.add(bytes);
-      return responseMemory.fits(0);
+      held.resize(held.bytes + bytes);
+      return fitsResponse(0);
     });
     return body instanceof Uint8Array
       ? { ...response, body }
-      : { ...response, body, bufferedBytes: heldBytes };
+      : { ...response, body, bufferedBytes: held.bytes };
   } finally {
-    responseMemory.add(-heldBytes);
+    held.release();
   }
 }
 

@@ -22,8 +22,6 @@ export interface Exchange {
   readonly protocol: string;
   /** Set if the gateway is embedded in a Node.js server. */
   readonly embedding?: { readonly server: NodeServer; readonly isHttp1: boolean } | undefined;
-  /** How long the request waited in its adapter. */
-  readonly queuedMs?: number;
   /** Fires when the client disconnects before the response is complete. */
   readonly gone: Cancellation;
   /** Set by the `bodyLimit` middleware. */

@@ -4,7 +4,7 @@ import type { CopyBudget } from '../../shared/catalog/list-copies.ts';
 import { ConsulError, messageOf } from '../../shared/errors.ts';
 import { type ListFormat, type ReceivedList, readJsonList } from '../../shared/formats/json-batches.ts';
 import { type Body, collect } from '../../shared/http/body.ts';
-import { requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import type { UpstreamResponse } from './message.ts';
 
 const MIB = 2 ** 20;
@@ -22,14 +22,14 @@ export class ListMemory implements CopyBudget {
   readonly #limitBytes: () => number;
   #keptBytes = 0;
   #arrivingBytes = 0;
+  readonly #charge = ledger.charge('list');
   /** The account whose remainder this is. */
   #parent: ListMemory | undefined;
   #reclaimers: (() => void)[] = [];
 
-  /** @param assumedBytes applies unless the program has limited `requestMemory` */
+  /** @param assumedBytes applies unless the program has limited the ledger */
   constructor(assumedBytes: number) {
-    this.#limitBytes = () =>
-      Number.isFinite(requestMemory.limitBytes) ? requestMemory.limitBytes : assumedBytes;
+    this.#limitBytes = () => (Number.isFinite(ledger.limitBytes) ? ledger.limitBytes : assumedBytes);
   }
 
   /** The size of the largest response that can be parsed at once. */
@@ -44,7 +44,7 @@ export class ListMemory implements CopyBudget {
 
   add(bytes: number): void {
     this.#keptBytes += bytes;
-    if (this.#parent === undefined) requestMemory.addToTotal(bytes, bytes);
+    if (this.#parent === undefined) this.#charge.resize(this.#keptBytes);
   }
 
   /** @returns whether the bytes fit. They are counted either way */

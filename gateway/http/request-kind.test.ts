@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isWatchTarget } from '../../shared/http/request-memory.ts';
+import { isWatchTarget } from '../../shared/load/ledger.ts';
 import { isWatch, kindOf } from './request-kind.ts';
 
 test.each([

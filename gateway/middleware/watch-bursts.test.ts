@@ -7,7 +7,7 @@
 import { EventEmitter, once } from 'node:events';
 import { connect, constants } from 'node:http2';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import { eventually, turns } from '../../shared/testing/eventually.ts';
 import { Http2Exchange } from '../adapters/node/http2-exchange.ts';
 import { FakePool } from '../testing/fake-pool.ts';
@@ -33,10 +33,10 @@ async function open(changes = {}, memory = {}) {
     for (const stream of streams.splice(0)) stream.emit('close');
     return eventually(() => gateway.inFlight.total() === 0, 'the requests to end');
   };
-  Object.assign(requestMemory, memory);
+  Object.assign(ledger, memory);
   onTestFinished(async () => {
     await cancel();
-    Object.assign(requestMemory, { totalBytes: Infinity, limitBytes: Infinity });
+    Object.assign(ledger, { totalBytes: Infinity, limitBytes: Infinity });
     await gateway.stop();
     await pool.stop();
   });
@@ -52,9 +52,9 @@ test.each([
 ])('a burst of %s leaves memory for more: %s', async (_, hasRoom, request) => {
   const { send, cancel } = await open({}, { totalBytes: 128 * 1024 });
   send(60, request);
-  expect(requestMemory.admitBlocking()).toBe(hasRoom);
+  expect(ledger.admitsWatch()).toBe(hasRoom);
   await cancel();
-  expect(requestMemory.admitBlocking()).toBe(true);
+  expect(ledger.admitsWatch()).toBe(true);
 });
 
 test('cancelled watches end without being queued again', async () => {

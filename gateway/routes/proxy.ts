@@ -98,10 +98,10 @@ export function agentCalls(services: AgentCallDependencies): Dispatch<Omit<Clien
  * A client's timeout runs from when it sent the blocking query, and allows little more than its wait. Without `wait`, only the
  * agent knows how long that is.
  */
-function withRemainingWait(request: PoolRequest, { admission, queuedMs = 0 }: Exchange): PoolRequest {
+function withRemainingWait(request: PoolRequest, { admission }: Exchange): PoolRequest {
   const { blocking } = request.kind;
   if (blocking === undefined || admission === undefined) return request;
-  const ageMs = queuedMs + admission.ageMs;
+  const { ageMs } = admission;
   const { requestedMs, waitMs } = blocking;
   const plannedMs = requestedMs ? admission.plannedWaitMs(waitMs, request.target) : waitMs;
   return withWait(request, plannedMs - (ageMs < LONG_QUEUE_MS ? 0 : ageMs));

@@ -1,5 +1,6 @@
 /** The gateway's metrics, for `/metrics` and OTLP export. */
 
+import type { Scheduler } from '../../shared/load/scheduler.ts';
 import type { MetricFamily } from '../../shared/telemetry/telemetry-export.ts';
 import type { Views } from '../cache/views.ts';
 import { type Counters, counterFamilies } from '../counters.ts';
@@ -10,6 +11,7 @@ import type { OutageDetector } from '../upstream/outage.ts';
 export interface MetricSources {
   readonly counters: Counters;
   readonly inFlight: Pick<Gauge, 'total'>;
+  readonly scheduler: Pick<Scheduler, 'queued' | 'waitedMs'>;
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader' | 'unreachable'>;
   readonly poller: Pick<OutageDetector, 'isReported'>;
   readonly cluster: { foreignAgents(): number };
@@ -32,6 +34,7 @@ export function metricFamilies(
     cluster,
     counters,
     inFlight,
+    scheduler,
     pool,
     poller,
     views,
@@ -60,6 +63,16 @@ export function metricFamilies(
   const leftS = Math.floor((certificateLeftMs?.() ?? Number.POSITIVE_INFINITY) / 1000);
   const families: MetricFamily[] = [
     ...counterFamilies(counters),
+    {
+      ...gauge('queue_waiting', 'requests', 'Work that waits in the run queue.', scheduler.queued),
+      label: 'class',
+    },
+    {
+      ...gauge('queue_waited_seconds_total', 's', 'The time that work has spent in the run queue.', {}),
+      kind: 'sum',
+      label: 'class',
+      values: Object.entries(scheduler.waitedMs).map(([kind, ms]) => [kind, ms / 1000]),
+    },
     gauge('in_flight', 'requests', 'Requests in progress.', { '': inFlight.total() }),
     {
       ...gauge('pool_nodes', 'agents', 'Agents in the pool.', {

@@ -6,7 +6,8 @@ import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { collect } from '../../shared/http/body.ts';
-import { requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger } from '../../shared/load/ledger.ts';
+import type { Scheduler } from '../../shared/load/scheduler.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Counters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
@@ -40,6 +41,7 @@ export interface Upstream extends Env {
    */
   readonly budget: TokenBucket;
   readonly counters: Counters;
+  readonly scheduler: Scheduler;
   readonly logger: Logger;
   /** Undefined if lookups are not counted, as on Workers. */
   readonly lookups: LookupCounter | undefined;
@@ -81,12 +83,16 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
   const health = healthRecorder(upstream);
   const pacer = interruptionPacer(clock);
   // Workers cancel a request without running its callbacks, so there it leaves no count or callback in the pool.
-  const addLoad = (node: PoolNode, isBlocking: boolean, load: number): void => {
-    if (!isLongRunning) return;
-    node.outstanding += load;
-    if (!isBlocking) return;
-    node.blockingQueries += load;
-    requestMemory.addWaits(load);
+  const addLoad = (node: PoolNode, isBlocking: boolean): (() => void) => {
+    if (!isLongRunning) return NOOP;
+    const wait = isBlocking ? ledger.charge('wait', ledger.waitBytes) : undefined;
+    node.outstanding++;
+    node.blockingQueries += Number(isBlocking);
+    return () => {
+      node.outstanding--;
+      node.blockingQueries -= Number(isBlocking);
+      wait?.release();
+    };
   };
   /** An agent at its limit is not ejected, because it still serves the connections that it has. */
   const throwIfRefused = async (node: PoolNode, given: UpstreamResponse): Promise<UpstreamResponse> => {
@@ -122,11 +128,11 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       });
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
-    addLoad(node, isBlocking, 1);
+    const endLoad = addLoad(node, isBlocking);
     const isPrompt = node.isLeader && kind.prefer.kind === 'leader' && !isBlocking && body.kind !== 'stream';
     const endWatch = isPrompt ? poller.watchLeader() : undefined;
     const settle = (isStreaming: boolean) => {
-      if (!isStreaming) addLoad(node, isBlocking, -1);
+      if (!isStreaming) endLoad();
       endWatch?.();
       cancel.remove(clientLeft);
       if (slot !== undefined) node.abandon.remove(slot);
@@ -154,7 +160,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
         settle(!isBuffered(response));
         health.responded(node, startedMs);
         if (isBuffered(response)) return isFailure(response) ? noteLostLeadership(node, response) : response;
-        return { ...response, body: onStreamEnd(response.body, () => addLoad(node, isBlocking, -1)) };
+        return { ...response, body: onStreamEnd(response.body, endLoad) };
       },
       (error: unknown) => {
         settle(false);

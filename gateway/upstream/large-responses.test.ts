@@ -7,6 +7,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { Scheduler } from '../../shared/load/scheduler.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { limitMemory } from '../../shared/testing/memory.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
@@ -52,7 +53,7 @@ async function setUp(protocol: string) {
   const dropped = Promise.withResolvers();
   const dispatch = takingTurns(
     SETTINGS,
-    clock,
+    new Scheduler(clock),
   )(async (request) => {
     const response = await transport.send(url, {
       ...request,

@@ -1,8 +1,8 @@
-/** Keeps the large responses that the gateway receives within `responseMemory`. */
+/** Keeps the large responses that the gateway receives within their share of the memory. */
 
-import type { Clock } from '../../shared/env.ts';
-import { requestMemory } from '../../shared/http/request-memory.ts';
-import { responseMemory } from '../../shared/http/response-memory.ts';
+import { whenResponseFits } from '../../shared/load/large-reads.ts';
+import { ledger } from '../../shared/load/ledger.ts';
+import type { Scheduler } from '../../shared/load/scheduler.ts';
 import { WINDOW_BYTES } from '../../shared/wire/frames.ts';
 import { textResponse } from '../http/message.ts';
 import { type Layer, withWait } from './request.ts';
@@ -28,7 +28,7 @@ export function receivingBytes(lengthBytes: number, limitBytes: number): number 
 /** Repeats a read whose response was dropped, once there is room. */
 export function takingTurns(
   { requestTimeoutMs, responseLimitBytes }: { requestTimeoutMs: number; responseLimitBytes: number },
-  clock: Clock,
+  scheduler: Scheduler,
 ): Layer {
   const bytes = receivingBytes(Number.NaN, responseLimitBytes);
   return (next) => (request) => {
@@ -38,12 +38,8 @@ export function takingTurns(
       const isCancelled = () => request.cancel.isCancelled;
       // A blocking query has had its wait.
       const again = () => next({ ...withWait(request, 1), mayWait: false });
-      const refusal = textResponse(503, requestMemory.refusal, ['Retry-After', '1']);
-      return responseMemory.inTurn(
-        { bytes, timeoutMs: requestTimeoutMs, clock, isCancelled },
-        again,
-        refusal,
-      );
+      const refusal = textResponse(503, ledger.refusal, ['Retry-After', '1']);
+      return whenResponseFits(scheduler, { bytes, timeoutMs: requestTimeoutMs, isCancelled }, again, refusal);
     });
   };
 }

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { TokenBucket } from '../../shared/async/token-bucket.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
-import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
+import { MEMORY_EXHAUSTED } from '../../shared/load/ledger.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type Counters, createCounters } from '../counters.ts';

@@ -4,7 +4,9 @@ import { Readable } from 'node:stream';
 import { buildConnector, type Dispatcher, type Pool } from 'undici';
 import { isOutOfDescriptors } from '../../shared/errors.ts';
 import { concatChunks } from '../../shared/http/body.ts';
-import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
+import { admitsResponse } from '../../shared/load/large-reads.ts';
+import { type Charge, ledger } from '../../shared/load/ledger.ts';
+import { LARGE_RESPONSE_BYTES } from '../../shared/load/limits.ts';
 import {
   EMPTY,
   type HeaderList,
@@ -113,8 +115,8 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   #status = 0;
   #headers: string[] = [];
   #collecting: Collecting = { stage: 'head' };
-  /** Counted in `responseMemory` until the promise settles. */
-  #reservedBytes = 0;
+  /** Until the promise settles. */
+  #reserved: Charge | undefined;
 
   constructor(
     request: UpstreamRequest,
@@ -156,7 +158,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
       now.chunks.push(chunk);
       now.size += chunk.length;
       const isLarge = now.size > Math.min(LARGE_RESPONSE_BYTES, this.#limitBytes);
-      if (isLarge && this.#reservedBytes === 0 && !this.#reserve()) this.#drop(controller);
+      if (isLarge && this.#reserved === undefined && !this.#reserve()) this.#drop(controller);
       else if (now.size > this.#limitBytes) this.#beginStream(now.chunks);
     }
   }
@@ -183,15 +185,13 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
     const lengthBytes = Number(headerOf(this.#headers, 'content-length'));
     const bytes = receivingBytes(lengthBytes, this.#limitBytes);
     const mayDrop = this.#request.mayDrop && this.#status === 200 && !(lengthBytes <= LARGE_RESPONSE_BYTES);
-    if (mayDrop && !responseMemory.admits(bytes)) return false;
-    this.#reservedBytes = bytes;
-    responseMemory.add(bytes);
+    if (mayDrop && !admitsResponse(bytes)) return false;
+    this.#reserved = ledger.charge('response', bytes);
     return true;
   }
 
   #release(): void {
-    if (this.#reservedBytes > 0) responseMemory.add(-this.#reservedBytes);
-    this.#reservedBytes = 0;
+    this.#reserved?.release();
   }
 
   #drop(controller: Dispatcher.DispatchController): void {

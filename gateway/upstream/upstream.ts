@@ -5,6 +5,7 @@ import { RELAYED } from '../../shared/consumers/header.ts';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { type Env, randomUuid } from '../../shared/env.ts';
 import { withGroup } from '../../shared/floating/gateway-route.ts';
+import { Scheduler } from '../../shared/load/scheduler.ts';
 import type { Logger } from '../../shared/log.ts';
 import { createCounters } from '../counters.ts';
 import { getter } from './agent-polls.ts';
@@ -96,6 +97,7 @@ export function createUpstream({
     logger,
     lookups:
       isLongRunning && settings.consumerReportIntervalMs > 0 ? new LookupCounter(env.clock) : undefined,
+    scheduler: new Scheduler(env.clock),
     latencies: new RecentLatencies(),
     budget: new TokenBucket(RETRY_BUDGET),
   };

@@ -9,7 +9,9 @@ import { messageOf } from '../../shared/errors.ts';
 import { collect } from '../../shared/http/body.ts';
 import { CONNECTION_LIMIT_HEADER, TOO_MANY_CONNECTIONS } from '../../shared/http/connection-limit.ts';
 import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
-import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
+import { admitsResponse } from '../../shared/load/large-reads.ts';
+import { ledger } from '../../shared/load/ledger.ts';
+import { LARGE_RESPONSE_BYTES } from '../../shared/load/limits.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import { WINDOW_BYTES, type WireError } from '../../shared/wire/frames.ts';
 import {
@@ -152,7 +154,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     response: UpstreamResponse,
     bytes: number,
   ): Promise<UpstreamResponse> => {
-    responseMemory.add(bytes);
+    const charge = ledger.charge('response', bytes);
     try {
       if (isBuffered(response)) return isBlockingQuery ? await paced(response) : response;
       // Buffering a body that is known to exceed the limit would only take memory.
@@ -163,7 +165,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     } catch (error) {
       throw upstreamError(error as WireError);
     } finally {
-      responseMemory.add(-bytes);
+      charge.release();
     }
   };
 
@@ -200,7 +202,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
             return resolve(request.isBlockingQuery ? paced(response) : response);
           if (delivery === 'stream') return resolve(response);
           const bytes = receivingBytes(lengthOf(response), responseLimitBytes);
-          if (!request.mayDrop || status !== 200 || responseMemory.admits(bytes))
+          if (!request.mayDrop || status !== 200 || admitsResponse(bytes))
             return void receiveLarge(request, response, bytes).then(resolve, reject);
           resolve({ ...response, body: DROPPED });
           discard(response);

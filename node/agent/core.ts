@@ -2,6 +2,7 @@
 
 import { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Env } from '../../shared/env.ts';
+import { QUEUE_CLASSES } from '../../shared/load/scheduler.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { BackupReport } from '../../shared/model/backup-report.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
@@ -55,12 +56,39 @@ const DELAYED = defineMetric(
   'counter',
   'callers.delayed',
   'requests',
-  'Requests that waited for more than 100 ms during an overload.',
+  'Requests that waited for more than 100 ms during an overload, or for memory.',
+);
+
+const QUEUED = defineMetric(
+  'gauge',
+  'queue.waiting',
+  'requests',
+  'Work that waits in the run queue, by `class`.',
+);
+const WAITED = defineMetric(
+  'counter',
+  'queue.waited',
+  'ms',
+  'The time that work has spent in the run queue, by `class`.',
 );
 
 function createCallerTable(env: Env, metrics: Metrics): CallerTable {
   const delayed = metrics.counter(DELAYED);
-  return new CallerTable(env.clock, (requests) => delayed.add(requests));
+  const callers = new CallerTable(env.clock, (requests) => delayed.add(requests));
+  for (const kind of QUEUE_CLASSES) {
+    const [queued, waited] = [
+      metrics.gauge(QUEUED, { class: kind }),
+      metrics.counter(WAITED, { class: kind }),
+    ];
+    let countedMs = 0;
+    metrics.onCollect(() => {
+      const waitedMs = callers.scheduler.waitedMs[kind];
+      queued.set(callers.scheduler.queued[kind]);
+      if (waitedMs > countedMs) waited.add(waitedMs - countedMs);
+      countedMs = waitedMs;
+    });
+  }
+  return callers;
 }
 
 function rpcRateLimit(config: Config): RateLimit {

@@ -9,7 +9,7 @@ import { isIP } from 'node:net';
 import { metadataProblem } from '../../shared/catalog/metadata.ts';
 import { parseServerAddress, parseServerName } from '../../shared/dns/addresses.ts';
 import { DNS_SETTINGS } from '../../shared/dns/config.ts';
-import { MIN_MEMORY_LIMIT_BYTES } from '../../shared/http/request-memory.ts';
+import { MIN_MEMORY_LIMIT_BYTES } from '../../shared/load/limits.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 import { REPORT_INTERVAL_MS } from '../../shared/model/consumers.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';

@@ -8,7 +8,7 @@ import { foreignOriginText } from '../../shared/http/cross-origin.ts';
 import { withoutPorts } from '../../shared/http/forwarded-for.ts';
 import { HeldRequests } from '../../shared/http/held-requests.ts';
 import { endsInId } from '../../shared/http/id-paths.ts';
-import { isWatchTarget } from '../../shared/http/request-memory.ts';
+import { isWatchTarget } from '../../shared/load/ledger.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { traced } from '../lib/telemetry.ts';
 import { ChunkedBody } from '../rpc/chunked-body.ts';

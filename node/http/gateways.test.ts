@@ -1,9 +1,12 @@
 import { request as httpRequest } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { CallerTable } from '../../shared/callers/caller-table.ts';
+import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { realEnv } from '../../shared/env.ts';
 import { collect } from '../../shared/http/body.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND, MAX_BODY_BYTES, WINDOW_BYTES } from '../../shared/wire/frames.ts';
 import { headText, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
@@ -248,4 +251,41 @@ describe('agent shutdown', () => {
     expect(await wait).toMatchObject({ status: 503, body: 'Agent is shutting down' });
     await closed;
   });
+});
+
+test("an agent shortens some of a direct caller's many long waits, but none of a gateway's", async () => {
+  const waitMs = 120_000;
+  const callerTable = new CallerTable(simulatedEnv(1).clock);
+  const agent = await startTestServer({ maxConnectionsPerClient: 1000 }, { callerTable });
+  const gateway = await connect(agent);
+  onTestFinished(async () => {
+    gateway.close();
+    const closed = agent.server.close(0);
+    await agent.env.clock.advanceAsync(1000);
+    await closed;
+  });
+  const { promise: result, resolve } = Promise.withResolvers();
+  agent.backend.stub('KVS.Get', () => result);
+  for (let i = 0; i < 1400; i++) callerTable.waitEnds.plan(0, waitMs, `other ${i}`, 1);
+  const responses = [];
+  const waitsOf = async (count, get) => {
+    const from = responses.length;
+    for (let i = 0; i < count; i++) responses.push(get(`/v1/kv/${from + i}?index=7&wait=${waitMs}ms`));
+    await eventually(() => agent.backend.calls.length === responses.length);
+    return agent.backend.calls.slice(from).map(({ options }) => options.waitMs);
+  };
+
+  const direct = await waitsOf(400, (path) => send(agent, 'GET', path));
+  expect(direct.filter((ms) => ms < waitMs).length).toBeGreaterThan(100);
+  expect(direct.filter((ms) => ms === waitMs).length).toBeGreaterThanOrEqual(200);
+  expect(Math.min(...direct)).toBeGreaterThanOrEqual(waitMs / 2);
+  // These have the same token and address as the direct ones.
+  const multiplexed = await waitsOf(20, (path) => gateway.get(path));
+  const overHttp = await waitsOf(20, (path) =>
+    send(agent, 'GET', path, { headers: { [LOOKUP_HEADER]: IGNORED } }),
+  );
+  expect([...multiplexed, ...overHttp]).toEqual(Array(40).fill(waitMs));
+
+  resolve([{ Key: 'a', Value: '' }]);
+  expect((await Promise.all(responses)).filter(({ status }) => status !== 200)).toEqual([]);
 });

@@ -40,6 +40,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     listen,
     settings: config,
     clock,
+    scheduler: dependencies.callerTable?.scheduler,
     tls,
     dispatch,
     openGateway: (socket, firstBytes) => gateways.open(socket, firstBytes),

@@ -4,14 +4,9 @@ import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../shared/env.ts';
 import { detachListeners } from '../../shared/node/detach-listeners.ts';
-import {
-  createFastPath,
-  type FastExchange,
-  type FastPath,
-  type Http1Parts,
-} from '../../shared/node/http1/fast-path.ts';
+import { createFastPath, type FastExchange, type Http1Parts } from '../../shared/node/http1/fast-path.ts';
 import { LAST_CHUNK, ResponseBuffer, writePart } from '../../shared/node/http1/framing.ts';
-import { openAccount } from '../../shared/node/request-admission.ts';
+import { watchParsing } from '../../shared/node/request-admission.ts';
 import { validateHeaderName, validateHeaderValue } from '../lib/builtin-http.ts';
 import type { Incoming, Outgoing } from './message.ts';
 
@@ -28,21 +23,19 @@ const head = new ResponseBuffer();
  * Serves the simple requests of a connection, and passes it to node:http at the first other one. Must be called before
  * other 'connection' listeners are added to the server.
  */
-export function enableFastPath(server: Server, options: Http1Options): FastPath {
+export function enableFastPath(server: Server, options: Http1Options): void {
   const builtIn = detachListeners(server);
   const fastPath = createFastPath({
     ...options,
     requestTimeoutMs: undefined,
-    idleMs: Number.POSITIVE_INFINITY,
     openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver(socket) {
       builtIn(socket);
-      openAccount(socket, options.maxHeaderBytes);
+      watchParsing(socket, options.maxHeaderBytes);
       socket.resume();
     },
   });
-  server.on('connection', fastPath.accept);
-  return fastPath;
+  server.on('connection', fastPath);
 }
 
 /** Invariant: `#head` holds the headers from `writeHead` until the first write. Nothing is written after `end`. */

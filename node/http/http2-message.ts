@@ -2,9 +2,8 @@
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { escapeNonAscii } from '../../shared/http/unescaped-target.ts';
-import { untilSendable } from '../../shared/node/http2-backpressure.ts';
 import { endWithBody, writeBodyPart } from '../../shared/node/http2-bodies.ts';
-import { cancelInTurn } from '../../shared/node/http2-pacing.ts';
+import { http2Of } from '../../shared/node/http2-connection.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import type { Outgoing, WireRequest } from './message.ts';
 
@@ -51,8 +50,6 @@ export class Http2Response implements Outgoing {
   constructor(stream: ServerHttp2Stream, isHead: boolean) {
     this.#stream = stream;
     this.#isHead = isHead;
-    // Errors reach the handler through the 'close' event.
-    stream.on('error', () => undefined);
   }
 
   get destroyed(): boolean {
@@ -97,7 +94,7 @@ export class Http2Response implements Outgoing {
   }
 
   end(body?: Uint8Array | string, encoding?: 'latin1'): void {
-    const sendable = this.headersSent ? undefined : untilSendable(this.#stream);
+    const sendable = this.headersSent ? undefined : http2Of(this.#stream)?.untilSendable(this.#stream);
     if (sendable === undefined) this.#end(body, encoding);
     else sendable.then(() => this.#end(body, encoding)).catch(() => this.destroy());
     this.#isEnded = true;
@@ -115,16 +112,11 @@ export class Http2Response implements Outgoing {
   }
 
   on(event: 'drain' | 'close', listener: () => void): void {
-    this.#stream.on(event, event === 'close' ? this.#paced(listener) : listener);
+    this.#stream.on(event, listener);
   }
 
   once(event: 'close', listener: () => void): void {
-    this.#stream.once(event, this.#paced(listener));
-  }
-
-  /** A client can cancel all of its requests at once. */
-  #paced(onClose: () => void): () => void {
-    return () => (this.writableFinished ? onClose() : cancelInTurn(onClose));
+    this.#stream.once(event, listener);
   }
 
   destroy(): void {

@@ -1,15 +1,12 @@
 /** Adds TLS and ALPN-negotiated HTTP/2 to an HTTP/1.1 server. */
 
 import type { Server } from 'node:http';
-import type { ServerHttp2Session } from 'node:http2';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
-import { streamAdmission } from '../../shared/node/connection-memory.ts';
 import { detachListeners } from '../../shared/node/detach-listeners.ts';
+import { refusePlainHttp } from '../../shared/node/handshakes.ts';
+import { Http2Connection, type Http2Options } from '../../shared/node/http2-connection.ts';
 import { http2Limits } from '../../shared/node/http2-limits.ts';
-import { onPacedStream } from '../../shared/node/http2-pacing.ts';
-import { refusePlainHttp } from '../../shared/node/parked-socket.ts';
-import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import { Http2Response, http2Request } from './http2-message.ts';
 import type { Incoming, Outgoing } from './message.ts';
@@ -23,27 +20,15 @@ export interface HttpsOptions {
   readonly dispatch: (incoming: Incoming, response: Outgoing) => void;
 }
 
-export interface Http2Sessions {
-  /** Stops accepting requests. Each session closes after its last response. */
-  leave(): void;
-  destroyAll(): void;
-}
-
 /** Must be called before other 'connection' listeners are added to the server. */
-export function enableHttps(server: Server, options: HttpsOptions): Http2Sessions {
+export function enableHttps(server: Server, options: HttpsOptions): void {
   const { clock, dispatch, handshakeTimeoutMs, maxHeaderBytes, tls } = options;
-  const sessions = new Set<ServerHttp2Session>();
-  const http2 = loadHttp2().createServer(http2Limits(maxHeaderBytes));
-  http2.on('session', (session) => {
-    sessions.add(session);
-    session.once('close', () => sessions.delete(session));
-    const admitStream = streamAdmission(session);
-    onPacedStream(session, clock, (stream, headers) => {
-      const request = http2Request(stream, headers);
-      if (admitStream(stream, request.url, request.rawHeaders))
-        dispatch(request, new Http2Response(stream, headers[':method'] === 'HEAD'));
-    });
-  });
+  const http2: Http2Options = {
+    limits: http2Limits(maxHeaderBytes),
+    clock,
+    serve: (stream, fields) =>
+      dispatch(http2Request(stream, fields), new Http2Response(stream, fields[':method'] === 'HEAD')),
+  };
   // Intercept the built-in listener, so that it receives only decrypted HTTP/1.1 connections.
   const serve = detachListeners(server);
   const accept = acceptSecurely({
@@ -52,20 +37,7 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
     handshakeTimeoutMs,
     clock,
     onPlain: (socket) => refusePlainHttp(socket, clock, handshakeTimeoutMs),
-    onSecure(socket) {
-      if (socket.alpnProtocol !== 'h2') return serve(socket);
-      // The HTTP/1.1 server allows half-open sockets, which a session keeps forever unless the client sent GOAWAY.
-      socket.once('end', () => socket.destroy());
-      http2.emit('connection', socket);
-    },
+    onSecure: (socket) => (socket.alpnProtocol === 'h2' ? new Http2Connection(socket, http2) : serve(socket)),
   });
   server.on('connection', accept);
-  return {
-    leave() {
-      for (const session of sessions) session.close();
-    },
-    destroyAll() {
-      for (const session of sessions) session.destroy();
-    },
-  };
 }

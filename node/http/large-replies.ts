@@ -1,8 +1,10 @@
-/** Keeps the large replies to reads within `responseMemory`. */
+/** Keeps the large replies to reads within their share of the memory. */
 
-import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
-import { LARGE_RESPONSE_BYTES, responseMemory } from '../../shared/http/response-memory.ts';
-import { holdBody, releaseBody, sharedBody } from '../../shared/node/response-bodies.ts';
+import { admitsResponse, whenResponseFits } from '../../shared/load/large-reads.ts';
+import { ledger, MEMORY_EXHAUSTED } from '../../shared/load/ledger.ts';
+import { LARGE_RESPONSE_BYTES } from '../../shared/load/limits.ts';
+import { Scheduler } from '../../shared/load/scheduler.ts';
+import { holdBody, sharedBody } from '../../shared/node/response-bodies.ts';
 import { ChunkedBody, discardBody, RELAYED_BYTES } from '../rpc/chunked-body.ts';
 import { acceptsGzip } from './compression.ts';
 import { type Reply, textReply } from './reply.ts';
@@ -34,15 +36,13 @@ export function withinMemory(
   const owner = body instanceof ChunkedBody ? body.retained : body;
   const gzipBytes = isChunked && acceptsGzip(request.header('accept-encoding')) ? GZIP_BYTES : 0;
   const ownBytes = owner instanceof Uint8Array ? owner.length : owner.bytes + gzipBytes;
-  const bytes = responseMemory.isHeld(owner) ? 0 : ownBytes;
+  const bytes = ledger.isShared(owner) ? 0 : ownBytes;
   // A gateway's connection has its own bound, and the gateway lets its clients take turns.
-  if (bytes > 0 && request.mayWait && !request.isFromGateway && !responseMemory.admits(bytes)) {
+  if (bytes > 0 && request.mayWait && !request.isFromGateway && !admitsResponse(bytes)) {
     discardBody(body);
     return inTurn(request, readAgain, bytes);
   }
-  if (body instanceof Uint8Array) holdBody(body);
-  else responseMemory.hold(owner, ownBytes);
-  request.onClose(releaser(owner));
+  request.onClose(body instanceof Uint8Array ? holdBody(body) : ledger.share('response', owner, ownBytes));
   return body === given ? reply : { ...reply, body };
 }
 
@@ -56,17 +56,10 @@ export function inTurn(
   const turn = {
     bytes,
     timeoutMs: request.isFromGateway ? GATEWAY_TIMEOUT_MS : TIMEOUT_MS,
-    clock: dependencies.env.clock,
+    flow: request.admission?.caller,
     isCancelled: () => request.signal.aborted || waits.isClosing,
   };
   request.mayWait = false;
-  return responseMemory.inTurn(turn, readAgain, REFUSAL);
-}
-
-/** A separate function, so that the listener does not retain the chunks that have been sent. */
-function releaser(owner: object): () => void {
-  return () => {
-    if (owner instanceof Uint8Array) releaseBody(owner);
-    else responseMemory.release(owner);
-  };
+  const scheduler = dependencies.callerTable?.scheduler ?? new Scheduler(dependencies.env.clock);
+  return whenResponseFits(scheduler, turn, readAgain, REFUSAL);
 }

@@ -4,25 +4,24 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
-import { countAcceptedConnection } from '../../shared/async/accepted-connections.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/formats/go-errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
 import { CONNECTION_LIMIT_SETTING } from '../../shared/http/connection-limit.ts';
 import { HOLD_PREFIX } from '../../shared/http/held-requests.ts';
 import { inOrder } from '../../shared/http/http-pipelining.ts';
+import type { Scheduler } from '../../shared/load/scheduler.ts';
 import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
-import { descriptorReserve } from '../../shared/node/descriptor-reserve.ts';
+import { ConnectionSet } from '../../shared/node/connection.ts';
 import { detachListeners } from '../../shared/node/detach-listeners.ts';
-import type { FastPath } from '../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../shared/node/http1/malformed-requests.ts';
-import { admitting, closeAccount } from '../../shared/node/request-admission.ts';
+import { admitting, upgraded } from '../../shared/node/request-admission.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { createServer } from '../lib/builtin-http.ts';
 import { ConnectionLimit } from '../rpc/listener.ts';
 import { isWireUpgrade } from './gateways.ts';
 import { enableFastPath } from './http1-exchange.ts';
-import { enableHttps, type Http2Sessions } from './https.ts';
+import { enableHttps } from './https.ts';
 import type { Incoming, Outgoing, PeerAddress } from './message.ts';
 import type { BoundAddress, HttpConfig, ListenAddress } from './options.ts';
 import { refusedConnections } from './refused-connections.ts';
@@ -36,6 +35,7 @@ export interface ListenersOptions {
     'blockEndpoints' | 'httpsHandshakeTimeoutMs' | 'maxConnectionsPerClient' | 'maxHeaderBytes'
   >;
   readonly clock: Clock;
+  readonly scheduler?: Scheduler | undefined;
   /** The TLS options for new connections. */
   readonly tls: () => TlsOptions | undefined;
   readonly dispatch: (incoming: Incoming, response: Outgoing) => void;
@@ -67,6 +67,7 @@ const TOO_MANY_HELD = `Too many held requests from this address. Raise ${CONNECT
 export async function openListeners(options: ListenersOptions): Promise<Listeners> {
   const { clock, listen, openGateway, settings, tls } = options;
   const connections = new ConnectionLimit(settings.maxConnectionsPerClient);
+  const open = new ConnectionSet(clock, options.scheduler);
   const refused = refusedConnections(tls, clock);
   const dispatch: ListenersOptions['dispatch'] = (incoming, response) => {
     if (!incoming.url?.startsWith(HOLD_PREFIX)) return options.dispatch(incoming, response);
@@ -79,36 +80,26 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const acceptsGateways = !settings.blockEndpoints.some((prefix) => UPGRADE_PATH.startsWith(prefix));
   const shouldUpgradeCallback = (incoming: IncomingMessage) => acceptsGateways && isWireUpgrade(incoming);
 
-  const http2: Http2Sessions[] = [];
-  const fastPaths: FastPath[] = [];
   const servers = listen.map(({ isSecure }) => {
     const server = createServer(
       { ...SERVER_OPTIONS, maxHeaderSize: settings.maxHeaderBytes, shouldUpgradeCallback },
       admitting(inOrder<IncomingMessage, ServerResponse>(dispatch)),
     );
-    server.on('upgrade', (_incoming, socket, firstBytes) => {
-      closeAccount(socket);
+    server.on('upgrade', (incoming, socket, firstBytes) => {
+      upgraded(incoming.socket);
       openGateway(socket, firstBytes);
     });
-    fastPaths.push(enableFastPath(server, { maxHeaderBytes: settings.maxHeaderBytes, clock, dispatch }));
-    if (isSecure)
-      http2.push(
-        enableHttps(server, {
-          tls,
-          handshakeTimeoutMs: settings.httpsHandshakeTimeoutMs,
-          maxHeaderBytes: settings.maxHeaderBytes,
-          clock,
-          dispatch,
-        }),
-      );
+    const { maxHeaderBytes } = settings;
+    const handshakeTimeoutMs = settings.httpsHandshakeTimeoutMs;
+    enableFastPath(server, { maxHeaderBytes, clock, dispatch });
+    if (isSecure) enableHttps(server, { tls, handshakeTimeoutMs, maxHeaderBytes, clock, dispatch });
     // As in Go, idle connections have no timeout. TCP keepalive detects dead ones, and the limit and the
     // reserve bound the rest.
     server.keepAliveTimeout = 0;
     // A refused connection must never reach a parser, which could serve its request.
     const accept = detachListeners(server);
     server.on('connection', (socket) => {
-      countAcceptedConnection();
-      if (!descriptorReserve.admit(socket)) return;
+      if (open.accept(socket) === undefined) return;
       const address = plainAddress(socket.remoteAddress ?? '');
       if (connections.admit(socket, address)) accept(socket);
       else {
@@ -127,7 +118,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     },
     close(graceMs) {
       refused.destroyAll();
-      return closeAll(servers, http2, fastPaths, clock, graceMs);
+      return closeAll(servers, open, clock, graceMs);
     },
   };
 }
@@ -184,18 +175,13 @@ function boundAddress(address: AddressInfo | string | null, wanted: ListenAddres
 
 async function closeAll(
   servers: readonly Server[],
-  http2: readonly Http2Sessions[],
-  fastPaths: readonly FastPath[],
+  open: ConnectionSet,
   clock: Clock,
   graceMs: number,
 ): Promise<void> {
   const closed = servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
-  for (const each of http2) each.leave();
-  for (const each of fastPaths) each.close();
-  const drop = clock.setTimer(graceMs, () => {
-    for (const server of servers) server.closeAllConnections();
-    for (const each of [...http2, ...fastPaths]) each.destroyAll();
-  });
+  open.drain();
+  const drop = clock.setTimer(graceMs, () => open.destroyAll());
   const sweep = sweepIdle(servers, clock);
   await Promise.all(closed);
   drop.cancel();

@@ -2,8 +2,8 @@
 
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { connectionOf } from '../../shared/node/connection.ts';
 import { fitsOneWrite, MIN_SLICE_BYTES, socketSink, writeSlices } from '../../shared/node/response-bodies.ts';
-import { allowStalls } from '../../shared/node/stalls.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import { ChunkedBody, chunksOf, discardBody, type JsonBody } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
@@ -190,7 +190,11 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
 /** For the streams of logs and metrics, which skip what their reader misses. A person may be paging through one. */
 function allowPauses(response: Outgoing): void {
   if (response instanceof Http2Response) response.mayStall = true;
-  else if (response.socket) response.once('close', allowStalls(response.socket));
+  else if (response.socket) {
+    const connection = connectionOf(response.socket);
+    connection.pausableResponses++;
+    response.once('close', () => connection.pausableResponses--);
+  }
 }
 
 /** A redirect like Go's, with a short HTML body for GET only. */

@@ -1,7 +1,7 @@
 /** The options and interface of a client agent's backend. */
 
-import type { Scheduler } from '../../shared/callers/scheduler.ts';
 import type { Env } from '../../shared/env.ts';
+import type { Scheduler } from '../../shared/load/scheduler.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
 import type { Metrics } from '../lib/metrics.ts';

@@ -4,8 +4,8 @@ import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/formats/go-errors.ts';
 import { type Body, collect } from '../../shared/http/body.ts';
-import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
-import { responseMemory } from '../../shared/http/response-memory.ts';
+import { admitsResponse } from '../../shared/load/large-reads.ts';
+import { ledger, MEMORY_EXHAUSTED } from '../../shared/load/ledger.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Hello } from '../../shared/wire/hello.ts';
 import { outdatedPeerText } from '../../shared/wire/protocol-level.ts';
@@ -29,7 +29,7 @@ import { MAX_REPLY_BYTES } from './whole-replies.ts';
 /** Larger JSON bodies are streamed. */
 const LONG_TEXT_BYTES = 256 * 1024;
 
-/** A long reply did not fit into `responseMemory`. */
+/** A long reply did not fit into the memory. */
 export const REPLY_DROPPED = new ConsulError('rate-limited', 503, MEMORY_EXHAUSTED, { applied: 'no' });
 const DIAL_TIMEOUT_MS = 3000;
 /** The backoff after a failed dial, plus up to 100% jitter. */
@@ -106,19 +106,19 @@ export class ConnectionPool {
     if (body instanceof Uint8Array) return readReply(request.kind, head, body);
     const isText = request.kind === 'json';
     const limit = isText ? LONG_TEXT_BYTES : MAX_REPLY_BYTES;
-    if (request.mayDrop && !responseMemory.admits(RELAYED_BYTES)) {
+    if (request.mayDrop && !admitsResponse(RELAYED_BYTES)) {
       // It rejects if the stream has failed meanwhile.
       body.cancel().catch(() => undefined);
       throw REPLY_DROPPED;
     }
-    responseMemory.add(RELAYED_BYTES);
+    const charge = ledger.charge('response', RELAYED_BYTES);
     const whole = await collect(body, limit)
       .catch((error: unknown) => {
         throw signal?.aborted
           ? signal.reason
           : connectionLost(systemText(Object(error).cause ?? error), error);
       })
-      .finally(() => responseMemory.add(-RELAYED_BYTES));
+      .finally(() => charge.release());
     if (whole instanceof Uint8Array) return readReply(request.kind, head, whole);
     if (isText) return jsonReply(head, await bodyFrom(whole, true));
     // It rejects if the stream has failed meanwhile.

@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream';
 import { afterEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { ConsulError, refused } from '../../shared/errors.ts';
-import { MEMORY_EXHAUSTED, requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger, MEMORY_EXHAUSTED } from '../../shared/load/ledger.ts';
 import { createLogger, type LogRecord, silentLogger } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { SeededRandom, simulatedEnv } from '../../shared/testing/simulated-env.ts';
@@ -88,8 +88,8 @@ async function failure(promise: Promise<unknown>): Promise<ConsulError> {
 
 describe('a server without memory for more requests', () => {
   async function limited(respond: Responder) {
-    requestMemory.limitBytes = 3_000_000;
-    cleanups.push(() => Object.assign(requestMemory, { limitBytes: Number.POSITIVE_INFINITY }));
+    ledger.limitBytes = 3_000_000;
+    cleanups.push(() => Object.assign(ledger, { limitBytes: Number.POSITIVE_INFINITY }));
     const [listener, pool] = [await listen(respond), newPool()];
     return (call: RpcRequest) => pool.call(addressOf(listener), call);
   }

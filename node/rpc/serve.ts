@@ -6,7 +6,7 @@ import { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Clock } from '../../shared/env.ts';
 import { asRemoteError, badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
 import { type Body, collect } from '../../shared/http/body.ts';
-import { MEMORY_EXHAUSTED, requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger, MEMORY_EXHAUSTED } from '../../shared/load/ledger.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import type { Requester } from './backend.ts';
@@ -94,7 +94,7 @@ async function serveCall(
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
     const isScheduled = !ENDPOINTS.get(request.name)?.isBackground;
     // Agents replace a refused background watch with polling, which would add load.
-    if (mayWait && isScheduled && !requestMemory.admitBlocking())
+    if (mayWait && isScheduled && !ledger.admitsWatch())
       throw new ConsulError('rate-limited', 503, MEMORY_EXHAUSTED);
     const pacer = mayWait ? blocking : short;
     if (pacer.waiting + (isScheduled ? callers.scheduler.waiting : 0) >= MAX_WAITING_CALLS)

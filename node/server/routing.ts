@@ -1,7 +1,6 @@
 /** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
 import { type BurstPacer, interruptionPacer } from '../../shared/async/burst-pacer.ts';
-import type { Scheduler } from '../../shared/callers/scheduler.ts';
 import type { Env } from '../../shared/env.ts';
 import {
   type ConsulError,
@@ -9,6 +8,7 @@ import {
   noPathToDatacenter,
   toConsulError,
 } from '../../shared/errors.ts';
+import type { Scheduler } from '../../shared/load/scheduler.ts';
 import type { Counter } from '../lib/metric-definitions.ts';
 import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import { type ReadOptions, signalOf } from '../rpc/backend.ts';

@@ -5,14 +5,14 @@ import { createConnection, createServer } from 'node:net';
 import { connect } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
-import { requestMemory } from '../../shared/http/request-memory.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { acceptSecurely } from './accept.ts';
 import { testCa } from './testing/certificates.ts';
 
 /** @returns the port of a listener that has no memory for a connection */
 async function listen(listening: object) {
-  requestMemory.totalBytes = 1024;
+  ledger.totalBytes = 1024;
   const identity = await testCa().issue('localhost');
   const onSecure = (socket) => socket.on('error', () => undefined).resume();
   const server = createServer(
@@ -37,14 +37,14 @@ async function connectTo(listening: object, rejectUnauthorized = false) {
 
 test('a connection that may be for Raft is counted, but never refused', async () => {
   const socket = await connectTo({});
-  expect(requestMemory.isShort).toBe(true);
+  expect(ledger.isShort).toBe(true);
   socket.destroy();
-  await eventually(() => !requestMemory.isShort);
+  await eventually(() => !ledger.isShort);
 });
 
 test('a failed handshake leaves nothing counted', async () => {
   await expect(connectTo({}, true)).rejects.toThrow('certificate');
-  await eventually(() => !requestMemory.isShort);
+  await eventually(() => !ledger.isShort);
 });
 
 test('an HTTPS connection is refused', async () => {
@@ -59,5 +59,5 @@ test.each([
     .on('error', () => undefined)
     .resume();
   socket.write(Buffer.concat([Buffer.from(start), Buffer.alloc(3000)]));
-  await eventually(() => socket.closed && !requestMemory.isShort);
+  await eventually(() => socket.closed && !ledger.isShort);
 });

@@ -4,9 +4,13 @@ import type { Socket } from 'node:net';
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
-import { admitTls, countTls } from '../../shared/node/connection-memory.ts';
-import { ConnectionQueue } from '../../shared/node/connection-queue.ts';
-import { parkSocket, TLS_HANDSHAKE } from '../../shared/node/parked-socket.ts';
+import {
+  admitTls,
+  parkSocket,
+  queueHandshake,
+  secured,
+  TLS_HANDSHAKE,
+} from '../../shared/node/handshakes.ts';
 import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
 
@@ -29,7 +33,6 @@ export interface TlsAcceptOptions {
 /** @returns a handler for new sockets that have not been read from */
 export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) => void {
   const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure, queue } = listening;
-  const connections = new ConnectionQueue();
   /** A TLS server that never listens. It is recreated when the options change. */
   let server: { readonly options: TlsOptions; readonly tlsServer: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
@@ -38,6 +41,7 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
       { ...options, handshakeTimeout: handshakeTimeoutMs },
       (socket) => {
         queue?.remove(keyOf(socket));
+        secured(socket);
         if (!isServiceCertificate(socket.getPeerX509Certificate()?.subjectAltName)) return onSecure(socket);
         onFailed?.(socket, new Error('a service certificate cannot authenticate to an agent'));
         socket.destroy();
@@ -57,14 +61,11 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
         if (unpark()) onPlain(socket);
         return;
       }
-      const start = (): boolean => {
-        if (!unpark()) return false;
-        if (!listening.mayRefuse) countTls(socket);
-        else if (!admitTls(socket)) return true;
-        serverFor(options).emit('connection', socket);
-        return true;
+      const start = (): void => {
+        if (unpark() && admitTls(socket, listening.mayRefuse === true))
+          serverFor(options).emit('connection', socket);
       };
-      if (queue === undefined) connections.addTls(socket.remoteAddress ?? '', start, first);
+      if (queue === undefined) queueHandshake(socket, first, start);
       else waitInQueue(socket, queue, start);
     });
   };

@@ -2,9 +2,10 @@
 
 import type { Cancellation } from '../async/cancellation.ts';
 import type { Clock } from '../env.ts';
-import { requestMemory } from '../http/request-memory.ts';
+import { ledger } from '../load/ledger.ts';
+import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../load/limits.ts';
+import { Flow, type Scheduler, type Task } from '../load/scheduler.ts';
 import type { PlannedWait, WaitEnds } from '../load/wait-ends.ts';
-import { Flow, NOTABLE_WAIT_MS, OVERLOAD_MS, type Scheduler, type Task } from './scheduler.ts';
 
 /**
  * A caller that exceeds this for `OVERLOAD_MS` has its further uploads queued. Raft replicates at most this much at once,
@@ -37,8 +38,7 @@ export class CallerState extends Flow {
   receivedBytes = 0;
   /** Set from when `receivedBytes` reaches the limit, which slow senders cannot cause, until `uploadBytes` is below it. */
   fullSinceMs: number | undefined;
-  /** Each function starts an upload that waits for `uploadBytes` to fall. */
-  waitingUploads: Set<() => void> | undefined;
+  waitingUploads = 0;
   readonly #countDelayed: (requests: number) => void;
 
   constructor(token: string, address: string, countDelayed: (requests: number) => void) {
@@ -78,21 +78,20 @@ export interface Shared {
 export class Admission {
   /** Set if the request must wait. Resolves to false if it is dropped first. */
   readonly ready: Promise<boolean> | undefined;
-  readonly #caller: CallerState;
+  readonly caller: CallerState;
   readonly #shared: Shared;
   readonly #sinceMs: number;
   readonly #arrival: Arrival;
   #task: Task | undefined;
   #uploadBytes = 0;
   #receivedBytes = 0;
-  #cancelUpload: (() => void) | undefined;
   #hasEnded = false;
   #wait: PlannedWait | undefined;
 
   constructor(caller: CallerState, arrival: Arrival, shared: Shared, waitKey?: WaitKey) {
     const { clock, scheduler } = shared;
     const { isForwarded = false, isWatcher = false, bodyBytes = 0 } = arrival;
-    this.#caller = caller;
+    this.caller = caller;
     this.#shared = shared;
     this.#sinceMs = caller.seenMs = clock.monotonicMs();
     this.#arrival = arrival;
@@ -105,7 +104,8 @@ export class Admission {
       bytes > 0 && scheduler.isSharing && this.#sinceMs - (caller.fullSinceMs ?? Infinity) > OVERLOAD_MS;
     this.ready = mustWait ? this.#afterUploads(bytes) : this.#enqueue(bytes);
     if (!isWatcher || this.ready === undefined) return;
-    const release = reserveWait(waitKey?.() ?? this);
+    // Otherwise the memory limit would admit a whole burst before the first of its waits counts.
+    const release = ledger.share('wait', waitKey?.() ?? this, ledger.waitBytes);
     void this.ready.then(() => {
       release();
       this.#task = undefined;
@@ -120,29 +120,27 @@ export class Admission {
   /** Whether the request is late, and one of many that its caller waits for. */
   get isBacklogged(): boolean {
     return (
-      this.#shared.scheduler.isSharing &&
-      this.#caller.open - this.#caller.watchers > BACKLOG &&
-      this.#isLate()
+      this.#shared.scheduler.isSharing && this.caller.open - this.caller.watchers > BACKLOG && this.#isLate()
     );
   }
 
   /** The wait of a blocking query from a client, counted from its arrival. See `WaitEnds.plan`. */
   plannedWaitMs(waitMs: number, subject: string): number {
     if (!this.#hasEnded)
-      this.#wait ??= this.#shared.waitEnds.plan(this.#sinceMs, waitMs, subject, this.#caller.watchers);
+      this.#wait ??= this.#shared.waitEnds.plan(this.#sinceMs, waitMs, subject, this.caller.watchers);
     return this.#wait?.waitMs ?? waitMs;
   }
 
   /** Queues a blocking query's response too, because one change or timeout can end thousands. */
   paced<T>(response: Promise<T>, gone?: Cancellation): Promise<T> {
     return this.#arrival.isWatcher
-      ? this.#shared.scheduler.resumeAfter(response, this.#caller, gone)
+      ? this.#shared.scheduler.resumeAfter(response, this.caller, gone)
       : response;
   }
 
   /** Call when the body has been read. Handling one that is large, or arrived later, is a new task. */
   bodyReceived(): Promise<unknown> | undefined {
-    const caller = this.#caller;
+    const caller = this.caller;
     if (!this.#hasEnded) caller.receivedBytes += this.#uploadBytes - this.#receivedBytes;
     this.#receivedBytes = this.#uploadBytes;
     if (caller.receivedBytes >= MAX_UPLOAD_BYTES) caller.fullSinceMs ??= this.#shared.clock.monotonicMs();
@@ -153,28 +151,23 @@ export class Admission {
   }
 
   countBytes(bytes: number): void {
-    if (!this.#arrival.isForwarded) this.#caller.bytes += bytes;
+    if (!this.#arrival.isForwarded) this.caller.bytes += bytes;
   }
 
   /** Call when the response has ended or the client has gone. Idempotent. */
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    const caller = this.#caller;
+    const caller = this.caller;
     caller.open--;
     if (this.#arrival.isWatcher && !this.#arrival.isForwarded) caller.watchers--;
     this.#wait?.release();
-    this.#cancelUpload?.();
     if (this.#task !== undefined && (!this.#arrival.isWrite || this.#shared.scheduler.hasLastingBacklog()))
       this.#shared.scheduler.cancel(this.#task);
     if (this.#uploadBytes === 0) return;
     caller.uploadBytes -= this.#uploadBytes;
     caller.receivedBytes -= this.#receivedBytes;
-    for (const start of caller.waitingUploads ?? []) {
-      if (caller.uploadBytes >= MAX_UPLOAD_BYTES) return;
-      start();
-    }
-    if (caller.uploadBytes < MAX_UPLOAD_BYTES) caller.fullSinceMs = undefined;
+    if (caller.uploadBytes < MAX_UPLOAD_BYTES && caller.waitingUploads === 0) caller.fullSinceMs = undefined;
   }
 
   #isLate(): boolean {
@@ -183,51 +176,31 @@ export class Admission {
 
   #enqueue(uploadBytes: number): Promise<boolean> | undefined {
     this.#uploadBytes = uploadBytes;
-    this.#caller.uploadBytes += uploadBytes;
+    this.caller.uploadBytes += uploadBytes;
     const { bodyBytes = 0, isBodyPending } = this.#arrival;
     if (isBodyPending) return undefined;
     this.#task =
       bodyBytes > SMALL_BODY_BYTES
-        ? this.#shared.scheduler.enqueue(this.#caller)
-        : this.#shared.scheduler.enqueueSmall(this.#caller, this.#sinceMs);
+        ? this.#shared.scheduler.enqueue(this.caller)
+        : this.#shared.scheduler.enqueueSmall(this.caller, this.#sinceMs);
     return this.#task?.ready;
   }
 
-  #afterUploads(bytes: number): Promise<boolean> {
-    this.#caller.waitingUploads ??= new Set();
-    const waiting = this.#caller.waitingUploads;
-    return new Promise((resolve) => {
-      const start = () => {
-        waiting.delete(start);
-        if (this.#isLate()) this.#caller.onDelayed();
-        resolve(this.#enqueue(bytes) ?? true);
-      };
-      waiting.add(start);
-      this.#cancelUpload = () => {
-        if (waiting.delete(start)) resolve(false);
-      };
-    });
+  async #afterUploads(bytes: number): Promise<boolean> {
+    const caller = this.caller;
+    let queued: Promise<boolean> | undefined;
+    const tryStart = (): boolean => {
+      if (caller.uploadBytes >= MAX_UPLOAD_BYTES) return false;
+      queued = this.#enqueue(bytes);
+      return true;
+    };
+    caller.waitingUploads++;
+    const wait = { tryStart, isCancelled: () => this.#hasEnded, flow: caller };
+    const hasStarted = await this.#shared.scheduler.until('upload', wait);
+    if (--caller.waitingUploads === 0 && caller.uploadBytes < MAX_UPLOAD_BYTES)
+      caller.fullSinceMs = undefined;
+    return hasStarted && (queued ?? true);
   }
-}
-
-/** The number of queued watchers for each reserved wait. */
-const reservations = new Map<string | Admission, number>();
-
-/**
- * Without it, the memory limit would admit a whole burst before the first of its waits counts.
- *
- * @returns the function that releases the reservation
- */
-function reserveWait(key: string | Admission): () => void {
-  const queued = reservations.get(key) ?? 0;
-  reservations.set(key, queued + 1);
-  if (queued === 0) requestMemory.addWaits(1);
-  return () => {
-    const left = (reservations.get(key) ?? 1) - 1;
-    if (left > 0) return void reservations.set(key, left);
-    reservations.delete(key);
-    requestMemory.addWaits(-1);
-  };
 }
 
 /** A Content-Length that is absent or invalid counts as 0. */

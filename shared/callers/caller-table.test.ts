@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { countAcceptedConnection } from '../async/accepted-connections.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { CallerTable } from './caller-table.ts';
 
@@ -32,15 +31,16 @@ test('an overloaded process shares time, not requests, and forgets the debt afte
 });
 
 test('a backlog yields to waiting connections, of which each turn accepts one', async () => {
-  const { burst, order } = model();
+  const { burst, order, table } = model();
   const backlog = burst('watcher', 500, 1);
   for (let turn = 0; turn < 100; turn++) {
-    countAcceptedConnection();
+    table.scheduler.noteAccepted();
     await new Promise(setImmediate);
   }
-  expect(order).toHaveLength(25 + 100);
+  // These turns leave 3 ms for tasks.
+  expect(order).toHaveLength(25 + 4);
   await new Promise(setImmediate);
-  expect(order).toHaveLength(25 + 100 + 25);
+  expect(order).toHaveLength(25 + 4 + 25);
   await backlog;
 });
 
@@ -104,6 +104,7 @@ test("only a lasting excess of uploads waits, and the caller's renewals pass it"
   abandoned.end();
   await call('renewal', 1, admit('a', { bodyBytes: 100 }));
   for (const each of first) each.end();
+  clock.advance(10);
   await late;
   expect([order, await abandoned.ready]).toEqual([['beside slow senders', 'renewal', 'upload'], false]);
   expect(table.of('a', 'address')).toMatchObject({

@@ -2,11 +2,11 @@
 
 import { makeRoom } from '../collections/steady-table.ts';
 import type { Clock } from '../env.ts';
+import { Scheduler } from '../load/scheduler.ts';
 import { WaitEnds } from '../load/wait-ends.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import { Admission, type Arrival, CallerState, type WaitKey } from './admission.ts';
 import { busiest } from './busiest.ts';
-import { Scheduler } from './scheduler.ts';
 
 /** Stands for the token and the accessor of DNS clients. All of them share the real token, so deleting it is no remedy. */
 export const DNS_CALLER = '(DNS)';
@@ -33,8 +33,12 @@ export class CallerTable {
   #sweptMs = 0;
 
   /** @param onDelayed called for requests that have waited for more than 100 ms, or were dropped from a queue */
-  constructor(clock: Clock, onDelayed: (requests: number) => void = () => undefined) {
-    this.scheduler = new Scheduler(clock);
+  constructor(
+    clock: Clock,
+    onDelayed: (requests: number) => void = () => undefined,
+    scheduler = new Scheduler(clock),
+  ) {
+    this.scheduler = scheduler;
     this.clock = clock;
     this.#onDelayed = onDelayed;
   }

@@ -1,11 +1,28 @@
+/** @module-tag unit-isolated */
+
 import { EventEmitter } from 'node:events';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { MIN_IDLE_MS } from '../load/limits.ts';
 import { turns } from '../testing/eventually.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
-import { CROWD, DescriptorReserve, MIN_IDLE_MS } from './descriptor-reserve.ts';
+import { ConnectionSet, connectionOf } from './connection.ts';
+import { CROWD, descriptorReserve as reserve } from './descriptor-reserve.ts';
 
 class FakeSocket extends EventEmitter {
   destroyed = false;
+
+  #endRequest;
+
+  beginRequest() {
+    this.#endRequest = connectionOf(this).begin();
+  }
+
+  /** Leaves the connection idle after this many requests in all. */
+  finishRequests(count) {
+    const connection = connectionOf(this);
+    this.#endRequest?.();
+    while (connection.served < count) connection.begin()();
+  }
 
   destroy() {
     this.destroyed = true;
@@ -15,17 +32,22 @@ class FakeSocket extends EventEmitter {
 
 function start(limit = 1024, others = 96) {
   const { clock } = simulatedEnv(1);
-  const reserve = new DescriptorReserve(clock);
+  const connections = new ConnectionSet(clock);
+  onTestFinished(async () => {
+    connections.destroyAll();
+    await turns(1);
+    expect(reserve.connections).toBe(0);
+  });
   const events = { closed: 0, refused: 0 };
   reserve.onEvent = (event) => events[event]++;
   reserve.resize(limit, others);
-  const open = (count, { isBusy = false, at = reserve } = {}) =>
+  const open = (count, { isBusy = false } = {}) =>
     Array.from({ length: count }, () => {
       const socket = new FakeSocket();
-      if (at.admit(socket) && isBusy) at.unmarkIdle(socket);
+      if (connections.accept(socket) && isBusy) socket.beginRequest();
       return socket;
     });
-  return { clock, events, open, reserve };
+  return { clock, events, open };
 }
 
 const closed = (sockets) => sockets.flatMap(({ destroyed }, index) => (destroyed ? index : []));
@@ -35,7 +57,7 @@ test.each([
   [1024, 96, 800],
   [65_536, 60_000, 4512],
 ])('with a limit of %i and %i other descriptors, %i connections stay open', async (limit, others, room) => {
-  const { clock, events, open, reserve } = start(limit, others);
+  const { clock, events, open } = start(limit, others);
   const sockets = open(room);
   clock.advance(3_600_000);
   reserve.trimSoon();
@@ -47,10 +69,10 @@ test.each([
 });
 
 test('closes the connection that has been idle longest, and none with bytes in either direction', async () => {
-  const { clock, open, reserve } = start();
+  const { clock, open } = start();
   const sockets = open(800);
-  reserve.markIdle(sockets[0], 5);
-  reserve.unmarkIdle(sockets[1]);
+  sockets[0].finishRequests(5);
+  sockets[1].beginRequest();
   sockets[2].writableLength = 1;
   sockets[3].readableLength = 1;
   clock.advance(MIN_IDLE_MS);
@@ -66,37 +88,40 @@ test('busy connections may borrow half of the reserve, and further ones are refu
 });
 
 test('a client that keeps reusing its connection is not interrupted for a new one', () => {
-  const { clock, open, reserve } = start();
+  const { clock, open } = start();
   const sockets = open(864, { isBusy: true });
-  for (const socket of sockets) reserve.markIdle(socket, 2);
+  for (const socket of sockets) socket.finishRequests(2);
   clock.advance(MIN_IDLE_MS - 1);
   expect([closed(open(1)), closed(sockets)]).toEqual([[0], []]);
   clock.advance(1);
   expect([closed(open(1)), closed(sockets)]).toEqual([[], [0]]);
 });
 
-test('a flood of unused connections locks nobody out, but the last few get time for their request', () => {
+test('a flood of unused connections locks nobody out', () => {
   const flooded = start();
   flooded.open(5000);
   expect(flooded.events).toEqual({ closed: 5000 - 864, refused: 0 });
+});
+
+test('the last few unused connections get time for their requests', () => {
   const busy = start();
   busy.open(864 - CROWD, { isBusy: true });
   expect(closed(busy.open(CROWD + 1))).toEqual([CROWD]);
 });
 
 test('a client that reuses its connection does not shield the flood that follows it', async () => {
-  const { events, open, reserve } = start();
+  const { events, open } = start();
   const [reused] = open(1);
-  reserve.markIdle(reused, 2);
+  reused.finishRequests(2);
   open(1200);
   await turns(2);
   expect([events.refused, reserve.connections, reused.destroyed]).toEqual([0, 864, false]);
 });
 
 test('new connections get time for their requests while nobody would be refused', async () => {
-  const { open, reserve } = start();
+  const { open } = start();
   const sockets = open(860);
-  for (const socket of sockets.slice(120)) reserve.markIdle(socket, 2);
+  for (const socket of sockets.slice(120)) socket.finishRequests(2);
   await turns(2);
   expect(closed(sockets)).toEqual([]);
 });
@@ -111,7 +136,7 @@ test('the newest connection is not closed in place of older ones whose requests 
 });
 
 test('a flood gives way to other descriptors at once, and frees the whole reserve once it is idle', async () => {
-  const { clock, open, reserve } = start();
+  const { clock, open } = start();
   open(1200);
   reserve.resize(1024, 196);
   await turns(2);
@@ -123,10 +148,10 @@ test('a flood gives way to other descriptors at once, and frees the whole reserv
 });
 
 test('closes in the order of idleness, whether or not a connection was reused', async () => {
-  const { clock, open, reserve } = start();
+  const { clock, open } = start();
   const sockets = open(800, { isBusy: true });
   for (const [index, requests] of [2, 1, 2, 1].entries()) {
-    reserve.markIdle(sockets[index], requests);
+    sockets[index].finishRequests(requests);
     clock.advance(MIN_IDLE_MS);
   }
   for (const expected of [[0], [0, 1], [0, 1, 2]]) {
@@ -137,7 +162,7 @@ test('closes in the order of idleness, whether or not a connection was reused', 
 });
 
 test('idle connections make room for other descriptors, down to a few', async () => {
-  const { clock, open, reserve } = start();
+  const { clock, open } = start();
   open(500);
   clock.advance(MIN_IDLE_MS);
   for (const [others, left] of [
@@ -149,4 +174,14 @@ test('idle connections make room for other descriptors, down to a few', async ()
     await turns(2);
     expect(reserve.connections).toBe(left);
   }
+});
+
+test('a flood of incomplete requests locks nobody out, but is closed only at the ceiling', async () => {
+  const { clock, events, open } = start();
+  const flood = open(864);
+  for (const socket of flood) connectionOf(socket).holdPartial(1);
+  clock.advance(MIN_IDLE_MS);
+  await turns(2);
+  expect(closed(flood)).toEqual([]);
+  expect([closed(open(1)), closed(flood), events.refused]).toEqual([[], [0], 0]);
 });

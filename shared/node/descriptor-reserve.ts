@@ -1,44 +1,64 @@
 /** Keeps HTTP and DNS connections out of the file descriptors that the log, snapshots, checks, gossip and RPC need. */
 
-import type { Socket } from 'node:net';
 import { type Clock, realEnv } from '../env.ts';
-import { type IdleConnection, IdleList } from './idle-list.ts';
+import { MIN_IDLE_MS } from '../load/limits.ts';
 
 /** An eighth of the limit, up to this number. Connections may borrow half of it while none can be closed. */
 const MAX_RESERVE = 1024;
 /** Admitted in any case, so that an operator and Prometheus can still see what has used up the descriptors. */
 const MIN_CONNECTIONS = 8;
-/** A client that has paused for less than this is at work, and a close would race with its next request. */
-export const MIN_IDLE_MS = 1000;
 /** At the ceiling, a connection that was never reused is closed at once if this many newer ones wait, so that a flood cannot starve new clients. */
 export const CROWD = 32;
 
 export type ReserveEvent = 'closed' | 'refused';
 
+/** A connection. Only the reserve changes its links. */
+export interface ReserveEntry {
+  readonly served: number;
+  readonly idleSinceMs: number;
+  /** False if it holds an incomplete request. */
+  readonly isIdle: boolean;
+  readonly isClosable: boolean;
+  older: ReserveEntry | undefined;
+  newer: ReserveEntry | undefined;
+  destroy(): void;
+}
+
+/**
+ * The head of a ring of idle connections, oldest first. Every request moves its connection, and a `Set` keeps deleted entries in
+ * their bucket: beside 20,000 idle connections, that would cost one busy client 150 µs per request.
+ */
+function emptyRing(): ReserveEntry {
+  const head: ReserveEntry = {
+    served: 0,
+    idleSinceMs: 0,
+    isIdle: false,
+    isClosable: false,
+    older: undefined,
+    newer: undefined,
+    destroy() {},
+  };
+  head.older = head.newer = head;
+  return head;
+}
+
+function* closableIn(ring: ReserveEntry): Generator<ReserveEntry> {
+  for (let entry = ring.newer; entry !== undefined && entry !== ring; entry = entry.newer)
+    if (entry.isClosable) yield entry;
+}
+
 /** Above `#mark` connections, idle ones are closed. Above `#ceiling`, a new one is refused unless another can be closed. */
 export class DescriptorReserve {
   onEvent: ((event: ReserveEvent) => void) | undefined;
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  #clock: Pick<Clock, 'monotonicMs'> = realEnv.clock;
   /** The idle connections that have served several requests, and the other idle ones. */
-  readonly #reused = new IdleList();
-  readonly #fresh = new IdleList();
-  readonly #release: (this: IdleConnection) => void;
+  readonly #reused = emptyRing();
+  readonly #fresh = emptyRing();
+  readonly #incomplete = emptyRing();
   #mark = Number.POSITIVE_INFINITY;
   #ceiling = Number.POSITIVE_INFINITY;
   #connections = 0;
   #isTrimDue = false;
-
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
-    this.#clock = clock;
-    const release = (socket: IdleConnection): void => {
-      this.unmarkIdle(socket);
-      this.#connections--;
-    };
-    // One listener serves all sockets.
-    this.#release = function () {
-      release(this);
-    };
-  }
 
   /** The admitted connections. */
   get connections(): number {
@@ -53,82 +73,80 @@ export class DescriptorReserve {
     this.#ceiling = within(limit - others - reserve / 2);
   }
 
-  /** Counts a new connection, as an idle one, until it closes. @returns false if it has been refused and closed */
-  admit(socket: Socket): boolean {
-    const { connections } = this;
-    const isFull = connections >= this.#ceiling;
-    if (isFull && !this.#closeOne(true)) {
-      // A response would keep the descriptor until the client has read it.
-      socket.destroy();
+  /**
+   * Counts a new connection until `release`. A refused one gets no response, which would keep its descriptor until it is read.
+   *
+   * @param clock that of the connections' `idleSinceMs`
+   */
+  admit(clock: Pick<Clock, 'monotonicMs'>): boolean {
+    this.#clock = clock;
+    if (this.#connections >= this.#ceiling && !this.#closeOne(true)) {
       this.onEvent?.('refused');
       return false;
     }
     this.#connections++;
-    socket.on('close', this.#release);
-    this.markIdle(socket, 0);
-    if (connections >= this.#mark) this.trimSoon();
+    this.trimSoon();
     return true;
   }
 
-  /** The connection has no request, not even a part of one. @param requests how many it has served */
-  markIdle(connection: IdleConnection, requests: number): void {
-    this.unmarkIdle(connection);
-    (requests > 1 ? this.#reused : this.#fresh).append(connection, this.#clock.monotonicMs());
+  release(): void {
+    this.#connections--;
   }
 
-  /** Also call it when the connection has closed. */
-  unmarkIdle(connection: IdleConnection): void {
-    this.#reused.delete(connection);
-    this.#fresh.delete(connection);
+  /** Appends a connection that has become idle, or has only an incomplete request. */
+  list(entry: ReserveEntry): void {
+    const ring = !entry.isIdle ? this.#incomplete : entry.served > 1 ? this.#reused : this.#fresh;
+    const newest = ring.older ?? ring;
+    entry.older = newest;
+    entry.newer = ring;
+    newest.newer = ring.older = entry;
+  }
+
+  /** Ignores a connection that is not listed. */
+  unlist(entry: ReserveEntry): void {
+    const { newer, older } = entry;
+    if (newer === undefined || older === undefined) return;
+    older.newer = newer;
+    newer.older = older;
+    entry.older = entry.newer = undefined;
   }
 
   /** Closes idle connections until the reserve is free, once this turn has read the requests that have arrived. */
   trimSoon(): void {
-    if (this.#isTrimDue || this.#excess() <= 0) return;
+    if (this.#isTrimDue || this.#connections <= this.#mark) return;
     this.#isTrimDue = true;
     setImmediate(() => {
       this.#isTrimDue = false;
       const borrowable = this.#ceiling - this.#mark;
-      for (let excess = this.#excess(); excess > 0 && this.#closeOne(excess > borrowable); ) excess--;
+      for (let excess = this.#connections - this.#mark; excess > 0 && this.#closeOne(excess > borrowable); )
+        excess--;
     });
   }
 
-  #excess(): number {
-    return this.connections - this.#mark;
-  }
-
-  /** Closes the connection that has been idle longest, or else, if the process is full, the oldest of a flood. */
+  /** Closes the connection that has been idle longest. A full process also gives up the oldest of a flood, even with an incomplete request. */
   #closeOne(isFull: boolean): boolean {
-    const [reused, fresh] = [firstClosable(this.#reused), firstClosable(this.#fresh)];
-    const oldest = reused === undefined || (fresh && fresh.sinceMs <= reused.sinceMs) ? fresh : reused;
-    const isIdle = oldest !== undefined && this.#clock.monotonicMs() - oldest.sinceMs >= MIN_IDLE_MS;
-    const crowded = isFull && fresh !== undefined && fresh.newer >= CROWD ? fresh : undefined;
-    const chosen = isIdle ? oldest : crowded;
+    const [[reused], [fresh]] = [closableIn(this.#reused), closableIn(this.#fresh)];
+    const oldest =
+      reused === undefined || (fresh && fresh.idleSinceMs <= reused.idleSinceMs) ? fresh : reused;
+    const chosen =
+      this.#ifOld(oldest) ??
+      (isFull ? (this.#ofFlood(this.#fresh) ?? this.#ofFlood(this.#incomplete)) : undefined);
     if (chosen === undefined) return false;
-    this.unmarkIdle(chosen.connection);
-    chosen.connection.destroy();
+    this.unlist(chosen);
+    chosen.destroy();
     this.onEvent?.('closed');
     return true;
   }
-}
 
-interface Closable {
-  readonly connection: IdleConnection;
-  readonly sinceMs: number;
-  /** How many follow it in its list. */
-  readonly newer: number;
-}
-
-function firstClosable(list: IdleList): Closable | undefined {
-  let newer = list.size;
-  for (const { connection, sinceMs } of list) {
-    newer--;
-    // Its request waits in our own queue, or the end of its response waits for a slow reader.
-    if (connection.readableLength || connection.writableLength) continue;
-    return { connection, sinceMs, newer };
+  #ofFlood(ring: ReserveEntry): ReserveEntry | undefined {
+    const [oldest, ...crowd] = closableIn(ring).take(CROWD + 1);
+    return crowd.length === CROWD ? oldest : undefined;
   }
-  return undefined;
+
+  #ifOld(entry: ReserveEntry | undefined): ReserveEntry | undefined {
+    return entry && this.#clock.monotonicMs() - entry.idleSinceMs >= MIN_IDLE_MS ? entry : undefined;
+  }
 }
 
 /** Limits nothing before `watchDescriptors`. */
-export const descriptorReserve = new DescriptorReserve(realEnv.clock);
+export const descriptorReserve = new DescriptorReserve();

@@ -1,65 +1,85 @@
-/**
- * In a shared process, the fake timers would also catch the timers that other test files renew.
- *
- * @module-tag unit-isolated
- */
+/** @module-tag unit-isolated */
 
-import { EventEmitter } from 'node:events';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { untilSendable } from './http2-backpressure.ts';
+import { once } from 'node:events';
+import { connect } from 'node:http2';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { ledger } from '../load/ledger.ts';
+import { eventually, turns } from '../testing/eventually.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
+import { http2Of } from './http2-connection.ts';
+import { listenHttp2 } from './testing/http2-server.ts';
 
 const MAX_UNSENT_FRAMES = 1000;
-
-beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout'] }));
-afterEach(() => void vi.useRealTimers());
+const BODY_BYTES = 100;
 
 /** A connection whose send queue is full, and the names of the responses that it has released. */
-function fullConnection() {
-  const session = { state: { outboundQueueSize: MAX_UNSENT_FRAMES } };
+async function fullConnection() {
+  const { clock } = simulatedEnv(1);
+  const server = await listenHttp2(clock);
+  const client = connect(`http://127.0.0.1:${server.address().port}`);
+  const streams = [];
+  while (streams.length < 3) {
+    client.request().on('error', () => undefined);
+    streams.push((await once(server, 'stream'))[0]);
+  }
+  const http2 = http2Of(streams[0]);
+  const { scheduler, socket } = http2.connection;
+  onTestFinished(async () => {
+    server.close(client.destroy());
+    await eventually(() => {
+      clock.advance(10);
+      return socket.destroyed && scheduler.queued.socket === 0;
+    });
+  });
+  const state = { outboundQueueSize: MAX_UNSENT_FRAMES };
+  Object.defineProperty(streams[0].session, 'state', { value: state });
   const released: string[] = [];
-  const newStream = () => Object.assign(new EventEmitter(), { session });
   return {
+    clock,
     released,
-    newStream,
+    scheduler,
+    mayRespond: () => http2.untilSendable(streams.pop()) === undefined,
     hold(name: string) {
-      const stream = newStream();
-      void untilSendable(stream).then(() => released.push(name));
+      const stream = streams.pop();
+      void http2.untilSendable(stream, {}, BODY_BYTES).then(() => released.push(name));
       return stream;
     },
     makeRoom(frames: number) {
-      session.state.outboundQueueSize = MAX_UNSENT_FRAMES - frames;
+      state.outboundQueueSize = MAX_UNSENT_FRAMES - frames;
+    },
+    nextPoll() {
+      clock.advance(6);
+      return turns(1);
     },
   };
 }
 
-const nextPoll = () => vi.advanceTimersToNextTimerAsync();
-
-test('a response does not wait while its own connection has room', () => {
-  fullConnection().hold('on another connection');
-  const { makeRoom, newStream } = fullConnection();
+test('a response does not wait while its own connection has room', async () => {
+  (await fullConnection()).hold('on another connection');
+  const { makeRoom, mayRespond } = await fullConnection();
   makeRoom(1);
-  expect(untilSendable(newStream())).toBeUndefined();
+  expect(mayRespond()).toBe(true);
 });
 
-test('a destroyed stream, which has no session, does not wait', () => {
-  expect(untilSendable({ session: undefined })).toBeUndefined();
+test('a destroyed stream, which has no session, has no connection to wait for', () => {
+  expect(http2Of({ session: undefined })).toBeUndefined();
 });
 
-test('held responses are released in order, as many per poll as there is room for', async () => {
-  const { hold, makeRoom, released } = fullConnection();
+test('held responses count, and are released in order, as many per poll as there is room for', async () => {
+  const { hold, makeRoom, nextPoll, released, scheduler } = await fullConnection();
   for (const name of ['a', 'b', 'c']) hold(name);
   makeRoom(-500);
   await nextPoll();
-  expect(released).toEqual([]);
+  expect([released, scheduler.queued.socket, ledger.bytesOf('response')]).toEqual([[], 3, 3 * BODY_BYTES]);
   makeRoom(2);
   await nextPoll();
   expect(released).toEqual(['a', 'b']);
   await nextPoll();
-  expect(released).toEqual(['a', 'b', 'c']);
+  expect([released, scheduler.queued.socket, ledger.bytesOf('response')]).toEqual([['a', 'b', 'c'], 0, 0]);
 });
 
 test('a new response does not overtake a held one', async () => {
-  const { hold, makeRoom, released } = fullConnection();
+  const { hold, makeRoom, nextPoll, released } = await fullConnection();
   hold('earlier');
   makeRoom(1);
   hold('later');
@@ -67,12 +87,12 @@ test('a new response does not overtake a held one', async () => {
   expect(released).toEqual(['earlier']);
 });
 
-test('a stream that closes is released at once, and gives up its place', async () => {
-  const { hold, makeRoom, released } = fullConnection();
+test('a stream that closes is released without room, and gives up its place', async () => {
+  const { hold, makeRoom, nextPoll, released } = await fullConnection();
   const closing = hold('closed');
   hold('open');
-  closing.emit('close');
-  await Promise.resolve();
+  closing.close();
+  await nextPoll();
   expect(released).toEqual(['closed']);
   makeRoom(1);
   await nextPoll();
@@ -80,10 +100,11 @@ test('a stream that closes is released at once, and gives up its place', async (
 });
 
 test('polling ends with the last held response', async () => {
-  const { hold, makeRoom, newStream } = fullConnection();
+  const { clock, hold, makeRoom, mayRespond, nextPoll } = await fullConnection();
   hold('only');
   makeRoom(1);
+  using setTimer = vi.spyOn(clock, 'setTimer');
   await nextPoll();
-  expect(vi.getTimerCount()).toBe(0);
-  expect(untilSendable(newStream())).toBeUndefined();
+  expect(setTimer).not.toHaveBeenCalled();
+  expect(mayRespond()).toBe(true);
 });

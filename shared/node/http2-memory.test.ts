@@ -1,5 +1,5 @@
 /**
- * HTTP/2's upload windows and unsent bodies, as the process-wide `requestMemory` counts them.
+ * HTTP/2's upload windows and unsent bodies, as the process-wide `ledger` counts them.
  *
  * @module-tag unit-isolated
  */
@@ -9,18 +9,18 @@ import { once } from 'node:events';
 import { connect, constants, createServer } from 'node:http2';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { requestMemory } from '../http/request-memory.ts';
+import { ledger } from '../load/ledger.ts';
 import { eventually } from '../testing/eventually.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
-import { admitResponse, endWithBody } from './http2-bodies.ts';
+import { endWithBody } from './http2-bodies.ts';
 import { http2Limits, MIN_STREAMS } from './http2-limits.ts';
 import {
   CONNECTION_WINDOW_BYTES,
   DEFAULT_WINDOW_BYTES,
-  enlargeWindows,
   IDLE_MS,
   STREAM_WINDOW_BYTES,
 } from './http2-windows.ts';
+import { listenHttp2 } from './testing/http2-server.ts';
 
 const MIB = 2 ** 20;
 const VALUE = randomBytes(1_500_000);
@@ -29,22 +29,19 @@ const ignore = () => undefined;
 /** A server that leaves its streams to the test. Afterwards, everything must have been released. */
 async function setUp(limits = {}) {
   const { clock } = simulatedEnv(1);
-  const { limitBytes, totalBytes } = requestMemory;
-  const beforeBytes = requestMemory.usedBytes;
-  Object.assign(requestMemory, { limitBytes: 128 * MIB, ...limits });
-  const usedBytes = () => requestMemory.usedBytes - beforeBytes;
+  const { limitBytes, totalBytes } = ledger;
+  Object.assign(ledger, { limitBytes: 128 * MIB, ...limits });
+  const usedBytes = () => ledger.bytesOf('http2Window') + ledger.bytesOf('response');
   const streams = [];
-  const server = createServer(http2Limits(65_536, MIN_STREAMS)).listen(0, '127.0.0.1');
-  server.on('session', (session) => enlargeWindows(session, clock));
+  const server = await listenHttp2(clock, http2Limits(65_536, MIN_STREAMS));
   server.on('stream', (stream) => streams.push(stream.on('error', ignore)));
-  await once(server, 'listening');
   const client = connect(`http://127.0.0.1:${server.address().port}`, { maxSessionMemory: 1000 });
   await once(client.on('error', ignore), 'remoteSettings');
   onTestFinished(async () => {
     client.destroy();
     server.close();
-    Object.assign(requestMemory, { limitBytes, totalBytes });
-    await eventually(() => usedBytes() === 0);
+    Object.assign(ledger, { limitBytes, totalBytes });
+    await eventually(() => ledger.usedBytes === 0);
   });
   /** @returns both ends of a new stream */
   const open = async (body?: Buffer) => {
@@ -54,7 +51,7 @@ async function setUp(limits = {}) {
     return { request, stream };
   };
   const untilWindow = (bytes) => eventually(() => client.remoteSettings.initialWindowSize === bytes);
-  return { clock, open, streams, untilWindow, usedBytes };
+  return { client, clock, open, streams, untilWindow, usedBytes };
 }
 
 describe('upload windows', () => {
@@ -125,18 +122,21 @@ describe('large response bodies', () => {
     const { open, usedBytes } = await setUp({ totalBytes: 88 * MIB });
     const { request, stream } = await open();
     endWithBody(stream, Buffer.alloc(90 * MIB));
-    expect([requestMemory.admitConnection(MIB), requestMemory.admitBlocking()]).toEqual([true, true]);
+    expect([ledger.admitsConnection(MIB), ledger.admitsWatch()]).toEqual([true, true]);
     request.close(constants.NGHTTP2_CANCEL);
     await eventually(() => usedBytes() === 0);
   });
 
   test('beyond their share, only a connection with a backlog is refused, until it cancels', async () => {
-    const { open } = await setUp();
+    const other = await setUp();
+    const { client, open, usedBytes } = await setUp();
     const { request, stream } = await open();
-    const { session } = stream;
     endWithBody(stream, Buffer.alloc(50 * MIB));
-    expect([admitResponse(session), admitResponse({})]).toEqual([false, true]);
+    expect((await once(client.request(), 'response'))[0][':status']).toBe(503);
+    await other.open();
     request.close(constants.NGHTTP2_CANCEL);
-    await eventually(() => admitResponse(session));
+    await eventually(() => usedBytes() === 0);
+    await open();
+    other.client.destroy();
   });
 });

@@ -6,10 +6,10 @@ import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { CallerTable } from '../callers/caller-table.ts';
 import { inOrder } from '../http/http-pipelining.ts';
-import { RequestMemory, requestBytes, requestMemory } from '../http/request-memory.ts';
+import { Ledger, ledger, requestBytes } from '../load/ledger.ts';
 import { eventually } from '../testing/eventually.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
-import { admitting, closeAccount, openAccount } from './request-admission.ts';
+import { admitting, upgraded, watchParsing } from './request-admission.ts';
 
 const MIB = 2 ** 20;
 const BODY = 'x'.repeat(100_000);
@@ -18,17 +18,17 @@ const CHUNKED = `PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n
 
 /** Sends the text on each of 300 connections, with room for about 70 incomplete heads. @returns the server's sockets */
 async function send(text: string) {
-  requestMemory.limitBytes = 64 * MIB;
+  ledger.limitBytes = 64 * MIB;
   const sockets = [];
   const server = createServer(
     { maxHeaderSize: 65_536, keepAliveTimeout: 0 },
     admitting((incoming, response) => incoming.resume().on('end', () => response.end())),
   ).on('connection', (socket) => {
     sockets.push(socket);
-    openAccount(socket, 65_536);
+    watchParsing(socket, 65_536);
   });
   onTestFinished(() => {
-    requestMemory.limitBytes = Number.POSITIVE_INFINITY;
+    ledger.limitBytes = Number.POSITIVE_INFINITY;
     server.close().closeAllConnections();
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -68,8 +68,8 @@ test.each([
       serve(incoming, response);
     }),
   )
-    .on('connection', (socket) => openAccount(socket, 65_536))
-    .on('upgrade', (_, socket) => closeAccount(socket));
+    .on('connection', (socket) => watchParsing(socket, 65_536))
+    .on('upgrade', (_, socket) => upgraded(socket));
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const urls = ['/blocking', '/large1', '/large2'];
@@ -83,9 +83,10 @@ test.each([
 });
 
 test('watchers with a 7 kB cookie leave room for heartbeats and uploads', () => {
-  const memory = Object.assign(new RequestMemory(), { limitBytes: 512 * MIB });
+  const memory = Object.assign(new Ledger(), { limitBytes: 512 * MIB });
   const admit = (target: string, bodyBytes = 0) =>
-    memory.admit(requestBytes(target, ['Cookie', BODY.slice(0, 7000)]) + bodyBytes, target);
+    memory.admitRequest(requestBytes(target, ['Cookie', BODY.slice(0, 7000)]) + bodyBytes, target) !==
+    undefined;
   let watchers = 0;
   while (admit('/v1/kv/a?index=1')) watchers++;
   expect(watchers).toBeGreaterThan(9000);
@@ -99,44 +100,46 @@ test.each([
   ['/v1/kv/a?index=0', true],
   ['/v1/agent/check/pass/a', true],
 ])('when connections have used up the total, %s is admitted: %s', (target, isAdmitted) => {
-  const memory = Object.assign(new RequestMemory(), { totalBytes: 512 * MIB });
-  memory.addToTotal(512 * MIB);
-  expect(memory.admit(requestBytes(target), target)).toBe(isAdmitted);
+  const memory = Object.assign(new Ledger(), { totalBytes: 512 * MIB });
+  memory.charge('connection', 512 * MIB);
+  expect(memory.admitRequest(requestBytes(target), target) !== undefined).toBe(isAdmitted);
 });
 
 test('blocking queries that begin to wait long after their admission exclude only further ones', () => {
-  const memory = Object.assign(new RequestMemory(), { totalBytes: 128 * MIB });
+  const memory = Object.assign(new Ledger(), { totalBytes: 128 * MIB });
   const target = '/v1/kv/a?index=7';
   const fill = () => {
-    let count = 0;
-    while (memory.admit(requestBytes(target), target, true)) count++;
-    return count;
+    const requests = [];
+    for (;;) {
+      const request = memory.admitRequest(requestBytes(target), target, true);
+      if (request === undefined) return requests;
+      requests.push(request);
+    }
   };
-  const end = (count: number) => {
-    memory.addWaits(-count);
-    for (let i = 0; i < count; i++) memory.release(requestBytes(target));
+  const watchers = fill().map((request) => [request, memory.charge('wait', memory.waitBytes)]);
+  const end = (some) => {
+    for (const charge of some.flat()) charge.release();
   };
-  const watchers = fill();
-  memory.addWaits(watchers);
-  expect([memory.admitConnection(50_000), memory.admit(500_000, '/v1/kv/a')]).toEqual([true, true]);
-  memory.release(500_000);
-  end(100);
-  expect([fill(), memory.admitBlocking()]).toEqual([0, false]);
-  end(watchers - 100);
-  expect(fill()).toBe(watchers);
+  const upload = memory.admitRequest(500_000, '/v1/kv/a');
+  expect([memory.admitsConnection(50_000), upload?.bytes]).toEqual([true, 500_000]);
+  upload.release();
+  end(watchers.slice(0, 100));
+  expect([fill().length, memory.admitsWatch()]).toEqual([0, false]);
+  end(watchers.slice(100));
+  expect(fill()).toHaveLength(watchers.length);
 });
 
 test('a queued blocking query counts as waiting, until it starts or is dropped', async () => {
-  requestMemory.totalBytes = 32 * MIB;
+  ledger.totalBytes = 32 * MIB;
   onTestFinished(() => {
-    requestMemory.totalBytes = Number.POSITIVE_INFINITY;
+    ledger.totalBytes = Number.POSITIVE_INFINITY;
   });
   const table = new CallerTable(simulatedEnv(1).clock);
   for (const isDropped of [false, true]) {
     const burst = Array.from({ length: 8000 }, () => table.admit(table.of('', 'a'), { isWatcher: true }));
-    expect(requestMemory.admitBlocking()).toBe(false);
+    expect(ledger.admitsWatch()).toBe(false);
     if (isDropped) for (const each of burst) each.end();
     await Promise.all(burst.map(({ ready }) => ready));
-    expect(requestMemory.admitBlocking()).toBe(true);
+    expect(ledger.admitsWatch()).toBe(true);
   }
 });

@@ -1,21 +1,16 @@
-/** Sizes `requestMemory`, and applies it to the servers of node:http. */
+/** Sizes the ledger, and applies it to the servers of node:http. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type Clock, realEnv, repeat } from '../env.ts';
+import { realEnv } from '../env.ts';
 import { withDivision } from '../errors.ts';
-import {
-  MEMORY_EXHAUSTED,
-  MIN_MEMORY_LIMIT_BYTES,
-  requestBytes,
-  requestMemory,
-} from '../http/request-memory.ts';
+import { ledger, MEMORY_EXHAUSTED, requestBytes } from '../load/ledger.ts';
+import { MIN_MEMORY_LIMIT_BYTES } from '../load/limits.ts';
 import type { Logger } from '../log.ts';
-import { descriptorReserve } from './descriptor-reserve.ts';
+import { connectionOf } from './connection.ts';
 import { rejectsMissingHost } from './http1/malformed-requests.ts';
 import { memoryLimit } from './memory-limit.ts';
-import { isStalled, STALL_SWEEP_MS } from './stalls.ts';
 
 const IDLE_PROCESS_BYTES = 40 * 1024 * 1024;
 /** Leaves room for some connections, however many processes share the machine. */
@@ -30,20 +25,17 @@ const WARNING_INTERVAL_MS = 60_000;
 export function limitRequestMemory(configuredBytes: number, processes = 1): void {
   const bytes = (configuredBytes || memoryLimit()) / processes;
   const primaryBytes = processes > 1 ? IDLE_PROCESS_BYTES / processes : 0;
-  requestMemory.refusal = withDivision(MEMORY_EXHAUSTED, processes);
-  requestMemory.totalBytes = Math.max(MIN_TOTAL_BYTES, bytes - IDLE_PROCESS_BYTES - primaryBytes);
+  ledger.refusal = withDivision(MEMORY_EXHAUSTED, processes);
+  ledger.totalBytes = Math.max(MIN_TOTAL_BYTES, bytes - IDLE_PROCESS_BYTES - primaryBytes);
   const heapBytes = process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
-  requestMemory.heapBytes = heapBytes;
-  requestMemory.limitBytes = Math.max(
-    MIN_MEMORY_LIMIT_BYTES,
-    Math.min(MEMORY_PER_HEAP_BYTE * heapBytes, bytes),
-  );
+  ledger.heapBytes = heapBytes;
+  ledger.limitBytes = Math.max(MIN_MEMORY_LIMIT_BYTES, Math.min(MEMORY_PER_HEAP_BYTE * heapBytes, bytes));
 }
 
 /** Most refusals come before the middleware that counts and logs other responses. */
 export function reportMemoryRefusals(log: Logger, count: (isRouted: boolean) => void): void {
   let warnedMs = Number.NEGATIVE_INFINITY;
-  requestMemory.onRefusal = (isRouted = false) => {
+  ledger.onRefusal = (isRouted = false) => {
     count(isRouted);
     const nowMs = realEnv.clock.monotonicMs();
     if (nowMs - warnedMs < WARNING_INTERVAL_MS) return;
@@ -52,58 +44,49 @@ export function reportMemoryRefusals(log: Logger, count: (isRouted: boolean) => 
   };
 }
 
-/** The memory that one HTTP/1 connection has charged to `requestMemory`. */
-interface Account {
-  /** The responses that have not closed, with the bytes of their requests. */
-  readonly requests: Map<ServerResponse, number>;
+/** What node:http has received on a connection. */
+interface Parsing {
+  /** The responses that have not closed, each with the function that ends its request. */
+  readonly requests: Map<ServerResponse, () => void>;
   /** The latest request, until the chunk with its last byte has been counted. */
   arriving: IncomingMessage | undefined;
   /** Bytes received beyond the parsed requests' heads and announced bodies: the start of the next head. */
   surplusBytes: number;
-  served: number;
-  readonly close: () => void;
+  readonly stop: () => void;
 }
 
-const accounts = new WeakMap<Duplex, Account>();
+const parsings = new WeakMap<Duplex, Parsing>();
 
-/**
- * Starts tracking a connection's memory, including request heads that are still incomplete, and ends it if it stalls.
- * Call it after node:http has taken over the socket, so that its parser sees each chunk first.
- */
-export function openAccount(socket: Socket, maxHeaderBytes: number, clock: Clock = realEnv.clock): void {
-  const sweeps = repeat(clock, STALL_SWEEP_MS, () => {
-    if (isStalled(socket, clock.monotonicMs())) socket.destroy();
-  });
-  let unparsedBytes = 0;
+/** Call after node:http has taken over the socket, so that its parser sees each chunk first. */
+export function watchParsing(socket: Socket, maxHeaderBytes: number): void {
+  const connection = connectionOf(socket);
   const received = (chunk: Buffer): void => {
-    if (!accounts.has(socket)) return;
-    account.surplusBytes += chunk.length;
-    if (account.arriving?.complete) {
-      account.arriving = undefined;
+    if (!parsings.has(socket)) return;
+    parsing.surplusBytes += chunk.length;
+    if (parsing.arriving?.complete) {
+      parsing.arriving = undefined;
       // A chunked body announces no size. It ends with an empty line, which an incomplete head cannot.
       const isAtEnd = chunk.toString('latin1', Math.max(0, chunk.length - 4)) === '\r\n\r\n';
-      account.surplusBytes = isAtEnd ? 0 : Math.max(0, Math.min(account.surplusBytes, chunk.length));
+      parsing.surplusBytes = isAtEnd ? 0 : Math.max(0, Math.min(parsing.surplusBytes, chunk.length));
     }
-    const beforeBytes = unparsedBytes;
-    unparsedBytes = account.arriving === undefined ? Math.min(maxHeaderBytes, account.surplusBytes) : 0;
-    if (!requestMemory.resizeUnparsed(beforeBytes, unparsedBytes)) socket.destroy();
-    noteIdleness(socket);
+    // The rest of a body may follow its response.
+    const bytes = parsing.arriving === undefined ? Math.min(maxHeaderBytes, parsing.surplusBytes) : 1;
+    if (!connection.holdPartial(Math.max(0, bytes))) socket.destroy();
   };
-  const close = (): void => {
-    socket.off('data', received).off('close', close);
-    accounts.delete(socket);
-    descriptorReserve.unmarkIdle(socket);
-    sweeps.cancel();
-    requestMemory.resizeUnparsed(unparsedBytes, 0);
-    for (const bytes of account.requests.values()) requestMemory.release(bytes);
-    const pending = [...account.requests.keys()];
-    account.requests.clear();
+  const stop = (): void => {
+    socket.off('data', received).off('close', stop);
+    parsings.delete(socket);
+    const pending = [...parsing.requests.keys()];
+    for (const end of parsing.requests.values()) end();
+    parsing.requests.clear();
     if (socket.destroyed) closeQueued(pending);
     else if (pending.length > 0) socket.once('close', () => closeQueued(pending));
   };
-  const account: Account = { requests: new Map(), arriving: undefined, surplusBytes: 0, served: 0, close };
-  accounts.set(socket, account);
-  socket.on('data', received).on('close', close);
+  const parsing: Parsing = { requests: new Map(), arriving: undefined, surplusBytes: 0, stop };
+  parsings.set(socket, parsing);
+  // node:http closes its idle connections itself.
+  connection.protocol = undefined;
+  socket.on('data', received).on('close', stop);
 }
 
 /** Node.js 22 never closes the responses that wait for their socket, so what they hold would not be released. */
@@ -115,52 +98,46 @@ function closeQueued(responses: readonly ServerResponse[]): void {
   }
 }
 
-function noteIdleness(socket: Duplex): void {
-  const account = accounts.get(socket);
-  if (account === undefined) return;
-  const { arriving, requests, served, surplusBytes } = account;
-  const isIdle = requests.size === 0 && arriving === undefined && surplusBytes <= 0;
-  if (isIdle) descriptorReserve.markIdle(socket, served);
-  else descriptorReserve.unmarkIdle(socket);
-}
-
-/** For a connection that has been upgraded to another protocol. */
-export function closeAccount(socket: Duplex): void {
-  accounts.get(socket)?.close();
+/** Leaves a connection to the protocol to which it has been upgraded, which never lets it be idle and has its own timeouts. */
+export function upgraded(socket: Socket): void {
+  const connection = connectionOf(socket);
+  connection.begin();
+  connection.pausableResponses++;
+  connection.holdPartial(0);
+  parsings.get(socket)?.stop();
 }
 
 type RequestListener = (incoming: IncomingMessage, response: ServerResponse) => void;
 
 /** Whether a response has begun on a connection of node:http, so that no other bytes may be written to it. */
 export function isResponding(socket: Duplex): boolean {
-  return [...(accounts.get(socket)?.requests.keys() ?? [])].some(
+  return [...(parsings.get(socket)?.requests.keys() ?? [])].some(
     ({ headersSent, writableFinished }) => headersSent && !writableFinished,
   );
 }
 
-/** Responds with 503 to the requests that do not fit, and with 400 to those without a host. Their connections need `openAccount`. */
+/** Responds with 503 to the requests that do not fit, and with 400 to those without a host. Their connections need `watchParsing`. */
 export function admitting(serve: RequestListener): RequestListener {
   return (incoming, response) => {
     const { rawHeaders, socket, url = '' } = incoming;
-    const account = accounts.get(socket);
-    if (account === undefined) return void socket.destroy();
+    const parsing = parsings.get(socket);
+    if (parsing === undefined) return void socket.destroy();
     const bodyBytes = Number(incoming.headers['content-length']) || 0;
-    account.arriving = incoming;
-    account.served++;
-    account.surplusBytes -= headLength(incoming) + bodyBytes;
+    parsing.arriving = incoming;
+    parsing.surplusBytes -= headLength(incoming) + bodyBytes;
     const bytes = requestBytes(url, rawHeaders) + Math.min(bodyBytes, MAX_COUNTED_BODY_BYTES);
-    if (requestMemory.admit(bytes, url)) {
-      if (requestMemory.isShort && 'encrypted' in socket) response.shouldKeepAlive = false;
-      account.requests.set(response, bytes);
-      response.once('close', () => {
-        if (account.requests.delete(response)) requestMemory.release(bytes);
-        noteIdleness(socket);
-      });
+    const charge = ledger.admitRequest(bytes, url);
+    if (charge !== undefined) {
+      const connection = connectionOf(socket);
+      if (connection.makesRoom) response.shouldKeepAlive = false;
+      const end = connection.begin(charge);
+      parsing.requests.set(response, end);
+      response.once('close', () => parsing.requests.delete(response) && end());
       return rejectsMissingHost(incoming, response) ? undefined : serve(incoming, response);
     }
     // Behind a blocking query, refused requests would pile up.
-    if (account.requests.size > 0) socket.destroy();
-    else response.writeHead(503, ['Connection', 'close', 'Retry-After', '1']).end(requestMemory.refusal);
+    if (parsing.requests.size > 0) socket.destroy();
+    else response.writeHead(503, ['Connection', 'close', 'Retry-After', '1']).end(ledger.refusal);
   };
 }
 

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
-import { requestMemory } from '../http/request-memory.ts';
+import { ledger } from '../load/ledger.ts';
 import { limitMemory } from '../testing/memory.ts';
 import {
   MAX_SLICE_BYTES,
@@ -17,7 +17,7 @@ const BODY = randomBytes(600_000);
 
 /** A connection that finishes a write when the test says so. */
 function send(body: Buffer, encrypted = true) {
-  const socket = Object.assign(new EventEmitter(), { encrypted, destroyed: false });
+  const socket = Object.assign(new EventEmitter(), { destroyed: false }, encrypted && { encrypted });
   const slices = [];
   let finish = (): void => undefined;
   const sink = socketSink(socket, (slice, written) => {
@@ -59,7 +59,7 @@ test('TLS connections get large slices within a share, and the others progress w
 
 test('in a nearly full process, no buffer grows', () => {
   limitMemory(100e6);
-  requestMemory.addToTotal(80e6);
+  const others = ledger.charge('connection', 80e6);
   expect(send(BODY).slices[0].length).toBe(MIN_SLICE_BYTES);
-  requestMemory.addToTotal(-80e6);
+  others.release();
 });

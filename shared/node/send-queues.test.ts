@@ -3,8 +3,9 @@
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SWEEP_MS } from '../load/limits.ts';
 import { eventually } from '../testing/eventually.ts';
-import { SendQueue, STALL_SWEEP_MS } from './stalls.ts';
+import { SendQueue } from './stalls.ts';
 
 test.runIf(process.platform === 'linux')(
   'a sweep starts no read while the last one is under way',
@@ -18,11 +19,11 @@ test.runIf(process.platform === 'linux')(
     });
     const reads = () => readFile.mock.calls.filter(([path]) => path === '/proc/net/tcp').length;
     const queue = new SendQueue();
-    for (let sweep = 0; sweep < 5; sweep++) queue.hasChanged({}, sweep * STALL_SWEEP_MS);
+    for (let sweep = 0; sweep < 5; sweep++) queue.hasChanged({}, sweep * SWEEP_MS);
     expect(reads()).toBe(1);
     resolve('');
     await eventually(() => {
-      queue.hasChanged({}, 5 * STALL_SWEEP_MS);
+      queue.hasChanged({}, 5 * SWEEP_MS);
       return reads() === 2;
     });
   },

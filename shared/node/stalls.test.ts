@@ -5,17 +5,18 @@
  */
 
 import { once } from 'node:events';
-import { connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2';
+import { connect as connectHttp2, constants } from 'node:http2';
 import { connect, createServer } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { STALL_MS, SWEEP_MS } from '../load/limits.ts';
 import { eventually } from '../testing/eventually.ts';
 import { limitMemory } from '../testing/memory.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
+import { ConnectionSet } from './connection.ts';
 import { endWithBody, writeBodyPart } from './http2-bodies.ts';
-import { stallWatchOf } from './http2-stalls.ts';
-import { openAccount } from './request-admission.ts';
-import { SendQueue, STALL_MS, STALL_SWEEP_MS, stallPolicy } from './stalls.ts';
+import { SendQueue, stallPolicy } from './stalls.ts';
+import { listenHttp2 } from './testing/http2-server.ts';
 
 const VALUE = Buffer.alloc(400_000);
 const ignore = () => undefined;
@@ -44,7 +45,7 @@ describe('HTTP/1.1', () => {
     const client = connect(server.address().port, '127.0.0.1').on('error', ignore);
     const [socket] = await once(server, 'connection');
     onTestFinished(() => void server.close(client.destroy()));
-    openAccount(socket.on('error', ignore), 1024, clock);
+    new ConnectionSet(clock).accept(socket.on('error', ignore));
     return { clock, client, socket };
   }
 
@@ -54,7 +55,7 @@ describe('HTTP/1.1', () => {
     socket.write(Buffer.alloc(32 << 20));
     clock.advance(STALL_MS);
     expect(socket.destroyed).toBe(false);
-    clock.advance(STALL_SWEEP_MS);
+    clock.advance(SWEEP_MS);
     expect(socket.destroyed).toBe(true);
   });
 
@@ -65,7 +66,7 @@ describe('HTTP/1.1', () => {
     clock.advance(10 * STALL_MS);
     expect(socket.destroyed).toBe(false);
     memory.fill();
-    clock.advance(STALL_SWEEP_MS);
+    clock.advance(SWEEP_MS);
     expect(socket.destroyed).toBe(true);
   });
 
@@ -79,7 +80,7 @@ describe('HTTP/1.1', () => {
       let nowMs = clock.monotonicMs();
       await eventually(async () => {
         await readBytes(client, 64 * 1024);
-        nowMs += STALL_SWEEP_MS;
+        nowMs += SWEEP_MS;
         return queue.hasChanged(socket, nowMs);
       });
     }
@@ -90,9 +91,7 @@ describe('HTTP/1.1', () => {
 describe('HTTP/2', () => {
   async function setUp(initialWindowSize = 65_535) {
     const { clock } = simulatedEnv(1);
-    const server = createHttp2Server().listen(0, '127.0.0.1');
-    server.on('session', (session) => stallWatchOf(session, clock));
-    await once(server, 'listening');
+    const server = await listenHttp2(clock);
     const client = connectHttp2(`http://127.0.0.1:${server.address().port}`, {
       settings: { initialWindowSize },
     });
@@ -123,11 +122,11 @@ describe('HTTP/2', () => {
     const waiting = await open();
     await settle();
     // The first sweep sees the windows being filled.
-    for (let ms = 0; ms < STALL_MS + 2 * STALL_SWEEP_MS; ms += STALL_SWEEP_MS) {
+    for (let ms = 0; ms < STALL_MS + 2 * SWEEP_MS; ms += SWEEP_MS) {
       if (ms <= STALL_MS) expect(paused.some(({ stream }) => stream.destroyed)).toBe(false);
       await buffer((await open(ms % 10_000 ? VALUE : Buffer.from('small'))).request);
       await settle();
-      clock.advance(STALL_SWEEP_MS);
+      clock.advance(SWEEP_MS);
     }
     expect(paused.every(({ stream }) => stream.destroyed)).toBe(true);
     expect([quiet.stream.destroyed, waiting.stream.destroyed]).toEqual([false, false]);
@@ -139,7 +138,7 @@ describe('HTTP/2', () => {
   test('a small response that the window holds back ends too', async () => {
     const { clock, open } = await setUp(0);
     const { stream } = await open(Buffer.from('small'));
-    clock.advance(STALL_MS + STALL_SWEEP_MS);
+    clock.advance(STALL_MS + SWEEP_MS);
     expect(stream.destroyed).toBe(true);
   });
 
@@ -150,7 +149,7 @@ describe('HTTP/2', () => {
     clock.advance(10 * STALL_MS);
     expect(stream.destroyed).toBe(false);
     memory.fill();
-    clock.advance(STALL_SWEEP_MS);
+    clock.advance(SWEEP_MS);
     expect(stream.destroyed).toBe(true);
   });
 

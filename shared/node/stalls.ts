@@ -2,11 +2,8 @@
 
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
-import { responseMemory } from '../http/response-memory.ts';
-
-/** A client that reads nothing for this long has stalled. */
-export const STALL_MS = 60_000;
-export const STALL_SWEEP_MS = 5000;
+import { isResponseMemoryScarce } from '../load/large-reads.ts';
+import { STALL_MS, SWEEP_MS } from '../load/limits.ts';
 
 /**
  * Agents turn `endsAlways` off: their clients may pause a download, or sit behind a proxy whose
@@ -16,7 +13,7 @@ export const stallPolicy = { endsAlways: true };
 
 /** Whether a stalled client loses its response now. */
 export function endsStalls(): boolean {
-  return stallPolicy.endsAlways || responseMemory.isScarce;
+  return stallPolicy.endsAlways || isResponseMemoryScarce();
 }
 
 /** The local port, the remote port and a send queue that is not empty (proc_net_tcp(5)). */
@@ -37,7 +34,7 @@ export class SendQueue {
 
   /** Whether it differs from the previous call. The sizes are read in the background, and so lag by a sweep. */
   hasChanged({ localPort, remotePort }: Ports, nowMs: number): boolean {
-    const isDue = !SendQueue.#isReading && Math.abs(nowMs - SendQueue.#readMs) >= STALL_SWEEP_MS / 2;
+    const isDue = !SendQueue.#isReading && Math.abs(nowMs - SendQueue.#readMs) >= SWEEP_MS / 2;
     if (process.platform === 'linux' && isDue) {
       SendQueue.#isReading = true;
       SendQueue.#readMs = nowMs;
@@ -52,32 +49,19 @@ export class SendQueue {
   }
 }
 
-interface Progress {
-  readonly flushedBytes: number;
-  readonly queue: SendQueue;
-  atMs: number;
-}
+/** The progress of an HTTP/1.1 connection's responses. */
+export class SocketProgress {
+  readonly #queue = new SendQueue();
+  #flushedBytes = -1;
+  #atMs = 0;
 
-const progresses = new WeakMap<Socket, Progress>();
-const exempt = new WeakSet<object>();
-
-/** Whether a connection must end. Call every `STALL_SWEEP_MS`. One with nothing to send is never stalled. */
-export function isStalled(socket: Socket, nowMs: number): boolean {
-  if (socket.writableLength === 0 || exempt.has(socket)) return false;
-  const flushedBytes = socket.bytesWritten - socket.writableLength;
-  const progress = progresses.get(socket);
-  if (progress?.flushedBytes !== flushedBytes) {
-    progresses.set(socket, { flushedBytes, queue: new SendQueue(), atMs: nowMs });
-    return false;
+  /** Whether the connection must end. Call in every sweep in which it has something to send. */
+  isStalled(socket: Socket, nowMs: number): boolean {
+    const flushedBytes = socket.bytesWritten - socket.writableLength;
+    if (flushedBytes !== this.#flushedBytes || this.#queue.hasChanged(socket, nowMs)) this.#atMs = nowMs;
+    this.#flushedBytes = flushedBytes;
+    return nowMs - this.#atMs >= STALL_MS && endsStalls();
   }
-  if (progress.queue.hasChanged(socket, nowMs)) progress.atMs = nowMs;
-  return nowMs - progress.atMs >= STALL_MS && endsStalls();
-}
-
-/** For a response that holds little memory however long its reader pauses. @returns a function that undoes it */
-export function allowStalls(socket: object): () => void {
-  exempt.add(socket);
-  return () => void exempt.delete(socket);
 }
 
 async function readSendQueues(): Promise<Map<string, number>> {

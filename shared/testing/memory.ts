@@ -1,8 +1,7 @@
 /** Limits the process-wide memory accounting for one test, whose file needs the tag `unit-isolated`. */
 
 import { onTestFinished } from 'vitest';
-import { requestMemory } from '../http/request-memory.ts';
-import { responseMemory } from '../http/response-memory.ts';
+import { ledger } from '../load/ledger.ts';
 import { eventually } from './eventually.ts';
 
 export const TEST_LIMIT_BYTES = 192 * 1024 * 1024;
@@ -16,18 +15,18 @@ export interface LimitedMemory {
 
 /** The test fails unless all responses are released in the end. */
 export function limitMemory(totalBytes = TEST_LIMIT_BYTES): LimitedMemory {
-  Object.assign(requestMemory, { limitBytes: TEST_LIMIT_BYTES, totalBytes });
-  const filler = {};
-  const free = () => responseMemory.release(filler);
+  Object.assign(ledger, { limitBytes: TEST_LIMIT_BYTES, totalBytes });
+  const filler = ledger.charge('response');
+  const free = () => filler.release();
   onTestFinished(async () => {
     free();
-    await eventually(() => responseMemory.usedBytes === 0, 'all responses to be released');
+    await eventually(() => ledger.bytesOf('response') === 0, 'all responses to be released');
   });
   return {
-    totalBytes: () => requestMemory.usedBytes,
-    responseBytes: () => responseMemory.usedBytes,
+    totalBytes: () => ledger.usedBytes,
+    responseBytes: () => ledger.bytesOf('response'),
     fill() {
-      responseMemory.hold(filler, TEST_LIMIT_BYTES / 3);
+      filler.resize(TEST_LIMIT_BYTES / 3);
       return free;
     },
   };

@@ -4,7 +4,7 @@ import { BurstPacer, TURN_BATCH } from '../async/burst-pacer.ts';
 import { SlotMap } from '../collections/slots.ts';
 import type { Clock, Timer } from '../env.ts';
 import type { Body } from '../http/body.ts';
-import { MEMORY_EXHAUSTED, requestBytes, requestMemory } from '../http/request-memory.ts';
+import { ledger, MEMORY_EXHAUSTED, requestBytes } from '../load/ledger.ts';
 import {
   FrameReader,
   FrameWriter,
@@ -130,7 +130,7 @@ export class Connection implements StreamHost {
   #isSocketFull = false;
   #lastStream = FIRST_STREAM;
   #heldBytes = 0;
-  #unparsedBytes = 0;
+  readonly #unparsed = ledger.charge('partialRequest');
   /** The requests and cancellations that have been read since the last pause. */
   #batchSize = 0;
   /** Streams opened since the last socket write. None of their bytes have been sent. */
@@ -255,7 +255,7 @@ export class Connection implements StreamHost {
     this.#isClosed = true;
     this.#helloTimer.cancel();
     this.#keepalive?.stop();
-    requestMemory.resizeUnparsed(this.#unparsedBytes, 0);
+    this.#unparsed.release();
     this.#socket?.destroy();
     this.#options.closed(error);
     this.#service?.closed?.();
@@ -327,8 +327,7 @@ export class Connection implements StreamHost {
   }
 
   forget(stream: Stream): void {
-    requestMemory.release(stream.admittedBytes);
-    stream.admittedBytes = 0;
+    stream.charge?.release();
     this.#wide?.delete(stream);
     this.#streams.delete(stream.id);
     this.#sending.delete(stream);
@@ -373,7 +372,7 @@ export class Connection implements StreamHost {
     if (this.#isClosed) return;
     try {
       this.#reader.push(chunk);
-      if (this.#reader.heldBytes !== this.#unparsedBytes) this.#countUnparsed();
+      if (this.#reader.heldBytes !== this.#unparsed.bytes) this.#countUnparsed();
       if (this.#isPinged) this.#sendPong();
       if (this.#batchSize >= REQUESTS_PER_TURN) this.#yieldTurn();
     } catch (error) {
@@ -392,9 +391,7 @@ export class Connection implements StreamHost {
   /** Raft and responses are exempt. */
   #countUnparsed(): void {
     if (this.#isClosed || this.#service?.request === undefined) return;
-    const beforeBytes = this.#unparsedBytes;
-    this.#unparsedBytes = this.#reader.heldBytes;
-    if (!requestMemory.resizeUnparsed(beforeBytes, this.#unparsedBytes)) throw new Error(MEMORY_EXHAUSTED);
+    if (!ledger.admitsPartial(this.#unparsed, this.#reader.heldBytes)) throw new Error(MEMORY_EXHAUSTED);
   }
 
   #frame(kind: number, id: number, bytes: Buffer, at: number, end: number): void {
@@ -439,13 +436,14 @@ export class Connection implements StreamHost {
       return;
     }
     const bytes = requestBytes(part.head) + part.body.length + (part.isEnd ? 0 : WINDOW_BYTES);
-    if (!requestMemory.admit(bytes, part.head, true)) {
+    const charge = ledger.admitRequest(bytes, part.head, true);
+    if (charge === undefined) {
       this.hold(-heldBytes);
       this.#refuseForMemory(id);
       return;
     }
     const stream = new Stream(id, this, true, NOOP_LISTENER);
-    stream.admittedBytes = bytes;
+    stream.charge = charge;
     this.#streams.set(id, stream);
     request(stream, part.head, stream.receiveHead(withOwnBody(part), heldBytes));
   }
@@ -456,11 +454,13 @@ export class Connection implements StreamHost {
     const part = readData(bytes, at, end);
     const neededBytes = Math.min(stream.movedBytes + part.body.length, MAX_BUFFERED_BODY_BYTES);
     // The HTTP server limits its bodies itself, and can explain a refusal.
-    const isLimited = this.#options.hello.service !== 'http' && stream.admittedBytes > WINDOW_BYTES;
-    while (isLimited && stream.admittedBytes < neededBytes) {
+    const charge = this.#options.hello.service === 'http' ? undefined : stream.charge;
+    while (charge !== undefined && charge.bytes > WINDOW_BYTES && charge.bytes < neededBytes) {
+      const more = ledger.admitRequest(WINDOW_BYTES, '');
       // The body is still incomplete, so the call has not run and can be retried.
-      if (!requestMemory.admit(WINDOW_BYTES, '')) return void stream.cancel(RESET.refused);
-      stream.admittedBytes += WINDOW_BYTES;
+      if (more === undefined) return void stream.cancel(RESET.refused);
+      more.release();
+      charge.resize(charge.bytes + WINDOW_BYTES);
     }
     stream.receive(part);
   }

@@ -1,6 +1,7 @@
 /** One request and its response on a multiplexed connection, on either side. */
 
 import type { Body } from '../http/body.ts';
+import type { Charge } from '../load/ledger.ts';
 import {
   type FrameWriter,
   type HeadPart,
@@ -51,8 +52,8 @@ export class Stream {
   isClosed = false;
   /** The number of streamed body bytes sent or received. */
   movedBytes = 0;
-  /** The bytes that the server side has reserved in `requestMemory`. */
-  admittedBytes = 0;
+  /** The memory of the request, at the server side. */
+  charge: Charge | undefined;
   /** Called when the send queue drains or the stream closes. */
   onDrain: (() => void) | undefined;
   listener: StreamListener;

@@ -13,6 +13,8 @@ import { PROCESS_METRICS } from '../../node/agent/telemetry/process-metrics.ts';
 import { CACHE_TYPES } from '../../node/cache/cache-metrics.ts';
 import type { MetricDefinition } from '../../node/lib/metric-definitions.ts';
 import { MAX_FAMILY_SERIES } from '../../node/lib/metric-series.ts';
+import { realEnv } from '../../shared/env.ts';
+import { Scheduler } from '../../shared/load/scheduler.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -119,6 +121,7 @@ function gatewayFamilies() {
   const measured = {
     counters: createCounters(),
     inFlight: { total: () => 0 },
+    scheduler: new Scheduler(realEnv.clock),
     pool,
     cluster: { foreignAgents: () => 0 },
     poller: { isReported: () => false },

@@ -12,7 +12,6 @@ import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openListener } from '../../gateway/adapters/node/listener.ts';
 import { openListeners } from '../../node/http/listeners.ts';
 import { testCa } from '../../node/tls/testing/certificates.ts';
-import { realEnv } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { descriptorReserve } from '../../shared/node/descriptor-reserve.ts';
 import { DEFAULT_DNS_SERVER_LIMITS } from '../../shared/node/dns/dns-server.ts';
@@ -96,8 +95,8 @@ async function runShort(port, busy, idle) {
   for (const socket of padding) await send(socket, '\x16');
   await eventually(() => descriptorReserve.connections === busy.length + idle.length + padding.length);
   await turns(20);
-  const nowMs = realEnv.clock.monotonicMs();
-  vi.spyOn(realEnv.clock, 'monotonicMs').mockReturnValue(nowMs + HOUR_MS);
+  const nowMs = clock.monotonicMs();
+  vi.spyOn(clock, 'monotonicMs').mockReturnValue(nowMs + HOUR_MS);
   const events = [];
   descriptorReserve.onEvent = (event) => events.push(event);
   descriptorReserve.resize(1024, 1024);

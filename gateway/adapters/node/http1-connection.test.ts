@@ -4,15 +4,16 @@ import { once } from 'node:events';
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { requestMemory } from '../../../shared/http/request-memory.ts';
-import { createFastPath, type FastPath } from '../../../shared/node/http1/fast-path.ts';
+import { ledger } from '../../../shared/load/ledger.ts';
+import { ConnectionSet } from '../../../shared/node/connection.ts';
+import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { type BufferedResponse, textResponse } from '../../http/message.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 
 let server: Server;
-let fastPath: FastPath;
+let connections: ConnectionSet;
 let port: number;
 let env: ReturnType<typeof simulatedEnv>;
 /** Requests received by the fast path and by node:http, in order. */
@@ -62,11 +63,11 @@ beforeEach(async () => {
   });
   const listeners = server.listeners('connection');
   server.removeAllListeners('connection');
-  fastPath = createFastPath({
+  connections = new ConnectionSet(env.clock, undefined, 120_000, 300_000);
+  const fastPath = createFastPath({
     requestTimeoutMs: 300_000,
     maxHeaderBytes: 1024 * 1024,
     clock: env.clock,
-    idleMs: 120_000,
     openExchange: (socket, parts) => {
       const exchange = new Http1Exchange(socket, parts, { clock: env.clock });
       fastPathRequests.push(exchange);
@@ -79,7 +80,8 @@ beforeEach(async () => {
   });
   server.on('connection', (socket: Socket) => {
     accepted = socket;
-    fastPath.accept(socket);
+    connections.accept(socket);
+    fastPath(socket);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   port = (server.address() as AddressInfo).port;
@@ -87,7 +89,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   for (const { socket } of clients.splice(0)) socket.destroy();
-  fastPath.destroyAll();
+  connections.destroyAll();
   server.closeAllConnections();
   await new Promise((resolve) => server.close(resolve));
 });
@@ -233,7 +235,7 @@ describe('a response', () => {
     const waiting = new Client().send(get('/v1/a'));
     const idle = new Client().send('');
     await eventually(() => fastPathRequests.length === 2, 'the request');
-    fastPath.close();
+    connections.drain();
     await eventually(() => idle.isClosed, 'the idle one');
     finish();
     await eventually(() => waiting.isClosed, 'the waiting one');
@@ -380,10 +382,10 @@ test('the node:http client uses the fast path', async () => {
 });
 
 test('idle connections with large headers leave room for incomplete requests', async () => {
-  const { limitBytes } = requestMemory;
-  requestMemory.limitBytes = 256 * 1024;
+  const { limitBytes } = ledger;
+  ledger.limitBytes = 256 * 1024;
   onTestFinished(() => {
-    requestMemory.limitBytes = limitBytes;
+    ledger.limitBytes = limitBytes;
   });
   const request = `GET /v1/a HTTP/1.1\r\nHost: x\r\nCookie: ${'x'.repeat(7000)}\r\n\r\n`;
   for (let i = 0; i < 2; i++) await new Client().send(request).waitForText('plain /v1/a');

@@ -7,9 +7,8 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from
 import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Admission } from '../../../shared/callers/admission.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
-import { untilSendable } from '../../../shared/node/http2-backpressure.ts';
 import { endWithBody, writeBodyPart } from '../../../shared/node/http2-bodies.ts';
-import { cancelInTurn } from '../../../shared/node/http2-pacing.ts';
+import { http2Of } from '../../../shared/node/http2-connection.ts';
 import { abortResponse } from '../../../shared/node/http2-stalls.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
@@ -34,7 +33,6 @@ export class Http2Exchange implements Exchange {
   readonly kind: RequestKind;
   readonly headers: HeaderList;
   readonly clientAddress: string;
-  readonly queuedMs: number;
   readonly protocol = 'HTTP/2.0';
   readonly prefix = '';
   body: RequestBody = NO_BODY;
@@ -46,24 +44,17 @@ export class Http2Exchange implements Exchange {
   readonly gone = new Cancellation();
   readonly #stream: ServerHttp2Stream;
 
-  constructor(
-    stream: ServerHttp2Stream,
-    fields: IncomingHttpHeaders,
-    rawHeaders: readonly string[],
-    queuedMs = 0,
-  ) {
+  constructor(stream: ServerHttp2Stream, fields: IncomingHttpHeaders, rawHeaders: readonly string[]) {
     const target = escapeNonAscii(fields[':path'] ?? '/');
     this.method = fields[':method'] ?? 'GET';
     this.target = target.startsWith('/') ? target : targetOfUrl(target);
     this.kind = kindOf(this.method, this.target);
     this.headers = reusedHeaders(stream.session ?? stream, endToEndHeaders(rawHeaders));
     this.clientAddress = stream.session?.socket?.remoteAddress?.replace(/^::ffff:/, '') ?? '';
-    this.queuedMs = queuedMs;
     this.#stream = stream;
     stream.on('close', () => {
       // A cancelled stream reports `writableFinished` too.
-      if (!stream.aborted && stream.writableFinished) return;
-      cancelInTurn(() => this.gone.cancel());
+      if (stream.aborted || !stream.writableFinished) this.gone.cancel();
     });
   }
 
@@ -100,7 +91,7 @@ export class Http2Exchange implements Exchange {
     try {
       const response = partsOf(await result);
       const heldBytes = isBuffered(response) ? response.body.length : (response.bufferedBytes ?? 0);
-      const sendable = untilSendable(this.#stream, response.body, heldBytes);
+      const sendable = http2Of(this.#stream)?.untilSendable(this.#stream, response.body, heldBytes);
       if (sendable !== undefined) await sendable;
       await this.#send(response);
     } catch (error) {

@@ -5,6 +5,7 @@ import http, { type IncomingMessage } from 'node:http';
 import http2, { type ClientHttp2Session, type ClientHttp2Stream, type OutgoingHttpHeaders } from 'node:http2';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { realEnv } from '../../../shared/env.ts';
 import { eventually, turns } from '../../../shared/testing/eventually.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { FakePool } from '../../testing/fake-pool.ts';
@@ -281,7 +282,9 @@ test('shutdown sends GOAWAY and lets requests finish', async () => {
   await stopped;
 });
 
-test('shutdown responds to the streams that wait for their turn', async () => {
+test('shutdown responds to every stream of a flood that it has accepted', async () => {
+  // The pool's clock advances by one small step per turn, and these turns are long.
+  Object.assign(pool, { env: realEnv });
   await reopen({ drainMs: 3000 });
   const goaway = once(session, 'goaway');
   const unanswered = [];

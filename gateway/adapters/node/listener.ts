@@ -1,29 +1,33 @@
 /** Serves HTTP/1.1 and HTTP/2 on one port, selected by the connection preface or, with TLS, by ALPN. */
 
 import http from 'node:http';
-import http2, { type ServerHttp2Session } from 'node:http2';
 import https from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { countAcceptedConnection } from '../../../shared/async/accepted-connections.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
+import { RECEIVE_MS } from '../../../shared/load/limits.ts';
+import type { Scheduler } from '../../../shared/load/scheduler.ts';
 import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
-import { admitTls, streamAdmission } from '../../../shared/node/connection-memory.ts';
-import { type AwaitConnection, ConnectionQueue } from '../../../shared/node/connection-queue.ts';
-import { descriptorReserve } from '../../../shared/node/descriptor-reserve.ts';
+import { ConnectionSet } from '../../../shared/node/connection.ts';
 import { detachListeners } from '../../../shared/node/detach-listeners.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
+import {
+  admitTls,
+  parkSocket,
+  queueHandshake,
+  refusePlainHttp,
+  secured,
+  TLS_HANDSHAKE,
+} from '../../../shared/node/handshakes.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
+import { Http2Connection, type Http2Options } from '../../../shared/node/http2-connection.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
-import { onPacedStream } from '../../../shared/node/http2-pacing.ts';
-import { parkSocket, refusePlainHttp, TLS_HANDSHAKE } from '../../../shared/node/parked-socket.ts';
-import { admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
+import { admitting, isResponding, watchParsing } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 import { Http2Exchange } from './http2-exchange.ts';
-import { destroyAfterEnd, enforceTimeouts } from './http2-timeouts.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -42,8 +46,7 @@ export interface ListenerOptions {
   readonly requestTimeoutMs: number;
   /** Whether a new HTTP/2 connection gets a low stream limit, so that its client opens others to other processes. */
   readonly spreadsStreams?: (() => boolean) | undefined;
-  /** For a listener whose connections come from another process. */
-  readonly awaitConnection?: AwaitConnection | undefined;
+  readonly scheduler?: Scheduler | undefined;
   readonly fetch: Fetch;
   readonly isDraining: () => boolean;
   readonly clock: Clock;
@@ -67,13 +70,12 @@ const KEEP_ALIVE_MS = 120_000;
  */
 const TCP_KEEPALIVE = [15_000, 15_000, 9] as const;
 const HANDSHAKE_MS = 10_000;
-/** Time allowed to receive the request headers. */
-const HEADERS_TIMEOUT_MS = 60_000;
 
 /** @throws the system's error when the address can't be bound */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
-  const sessions = new Set<ServerHttp2Session>();
-  const serve = createRequestListener(options.fetch);
+  const { clock, fetch, maxHeaderBytes, requestTimeoutMs } = options;
+  const open = new ConnectionSet(clock, options.scheduler, KEEP_ALIVE_MS, requestTimeoutMs);
+  const serve = createRequestListener(fetch);
   const onRequest: RequestListener = (incoming, outgoing) => {
     if (options.isDraining()) outgoing.shouldKeepAlive = false;
     serve(incoming, outgoing);
@@ -84,26 +86,27 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     // Nothing else would close the connection of a client that keeps its side open.
     socket.destroy();
   });
-  const http2Server = openHttp2Server(options, sessions);
-  const spreadingServer = openHttp2Server(options, sessions, MIN_STREAMS);
+  const [http2, spreading] = [undefined, MIN_STREAMS].map(
+    (maxStreams): Http2Options => ({
+      limits: http2Limits(maxHeaderBytes, maxStreams),
+      clock,
+      requestTimeoutMs,
+      serve: (stream, fields, rawHeaders) => new Http2Exchange(stream, fields, rawHeaders).serve(fetch),
+    }),
+  ) as [Http2Options, Http2Options];
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
   // The built-in listener assumes HTTP/1.1, so detach it and call it only after protocol detection.
   const serveHttp1 = detachListeners(server, event);
   const acceptHttp1 = (socket: Socket) => {
     serveHttp1(socket);
-    openAccount(socket, options.maxHeaderBytes);
+    watchParsing(socket, maxHeaderBytes);
     socket.resume();
   };
-  const acceptHttp2 = (socket: Socket) => {
-    // An HTTP/2 session expects both directions to close together.
-    socket.allowHalfOpen = false;
-    destroyAfterEnd(socket, options.clock);
-    (options.spreadsStreams?.() ? spreadingServer : http2Server).emit('connection', socket);
-  };
+  const acceptHttp2 = (socket: Socket) =>
+    void new Http2Connection(socket, options.spreadsStreams?.() ? spreading : http2);
   const fastPath = createFastPath({
     ...options,
-    idleMs: KEEP_ALIVE_MS,
     openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
   });
@@ -111,15 +114,15 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   Object.assign(server, { httpAllowHalfOpen: true });
   server.on(event, (socket: Socket) => {
     socket.allowHalfOpen = true;
+    if (socket instanceof TLSSocket) secured(socket);
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2(socket);
-    else fastPath.accept(socket);
+    else fastPath(socket);
   });
-  const parked = isTls ? paceHandshakes(server, options) : [];
+  if (isTls) queueHandshakes(server, clock);
   const accept = detachListeners(server);
   server.on('connection', (socket: Socket) => {
-    countAcceptedConnection();
     // Keepalive comes first, while the TCP socket still has the handle that TLS takes over.
-    if (descriptorReserve.admit(socket)) accept(socket.setKeepAlive(true, ...TCP_KEEPALIVE));
+    if (open.accept(socket)) accept(socket.setKeepAlive(true, ...TCP_KEEPALIVE));
   });
   await listen(server, options.host, options.port);
   return {
@@ -130,14 +133,9 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
-        fastPath.close();
-        for (const session of sessions) session.close();
+        open.drain();
       }),
-    destroyConnections: () => {
-      server.closeAllConnections();
-      fastPath.destroyAll();
-      for (const each of [...sessions, ...parked]) each.destroy();
-    },
+    destroyConnections: () => open.destroyAll(),
   };
 }
 
@@ -151,7 +149,7 @@ function openHttp1Server(
     noDelay: true,
     requireHostHeader: false,
     requestTimeout: requestTimeoutMs,
-    headersTimeout: Math.min(HEADERS_TIMEOUT_MS, requestTimeoutMs),
+    headersTimeout: Math.min(RECEIVE_MS, requestTimeoutMs),
     connectionsCheckingInterval: Math.min(30_000, requestTimeoutMs),
   };
   const onOrdered = admitting(inOrder(onRequest));
@@ -160,54 +158,15 @@ function openHttp1Server(
   return https.createServer({ ...options, ...secure }, onOrdered);
 }
 
-/** @returns the connections that wait for their handshake */
-function paceHandshakes(
-  server: http.Server,
-  { awaitConnection, clock }: ListenerOptions,
-): ReadonlySet<Socket> {
-  const connections = new ConnectionQueue(awaitConnection);
-  const parked = new Set<Socket>();
+function queueHandshakes(server: http.Server, clock: Clock): void {
   const startHandshake = detachListeners(server);
-  server.on('connection', (socket: Socket) => {
-    const forget = (): boolean => parked.delete(socket.off('close', forget));
-    parked.add(socket.on('close', forget));
+  server.on('connection', (socket: Socket) =>
     parkSocket(socket, clock, HANDSHAKE_MS, (unpark, first) => {
       // A refusal costs too little to queue, and a parked socket is closed when its client stops sending.
-      if (first[0] !== TLS_HANDSHAKE) {
-        if (unpark()) refusePlainHttp(socket, clock, HANDSHAKE_MS);
-        return;
-      }
-      const start = (): boolean => {
-        if (!unpark()) return false;
-        forget();
-        if (admitTls(socket)) startHandshake(socket);
-        return true;
-      };
-      connections.addTls(socket.remoteAddress ?? '', start, first);
-    });
-  });
-  return parked;
-}
-
-/** This server never listens; connections are passed to it. */
-function openHttp2Server(
-  { clock, fetch, maxHeaderBytes, requestTimeoutMs }: ListenerOptions,
-  sessions: Set<ServerHttp2Session>,
-  maxStreams?: number,
-) {
-  const server = http2.createServer(http2Limits(maxHeaderBytes, maxStreams));
-  const timeouts = { clock, firstRequestMs: HEADERS_TIMEOUT_MS, idleMs: KEEP_ALIVE_MS, requestTimeoutMs };
-  server.on('session', (session) => {
-    enforceTimeouts(session, timeouts);
-    const admitStream = streamAdmission(session);
-    sessions.add(session);
-    session.once('close', () => sessions.delete(session));
-    onPacedStream(session, clock, (stream, fields, rawHeaders, queuedMs) => {
-      if (admitStream(stream, fields[':path'] ?? '', rawHeaders))
-        new Http2Exchange(stream, fields, rawHeaders, queuedMs).serve(fetch);
-    });
-  });
-  return server;
+      if (first[0] !== TLS_HANDSHAKE) return void (unpark() && refusePlainHttp(socket, clock, HANDSHAKE_MS));
+      queueHandshake(socket, first, () => unpark() && admitTls(socket) && startHandshake(socket));
+    }),
+  );
 }
 
 function listen(server: http.Server | https.Server, host: string, port: number): Promise<void> {

@@ -8,8 +8,8 @@ import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Cancellation } from '../../../shared/async/cancellation.ts';
-import { responseMemory } from '../../../shared/http/response-memory.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
+import { ledger } from '../../../shared/load/ledger.ts';
 import { fitsOneWrite, socketSink, writeSlices } from '../../../shared/node/response-bodies.ts';
 import { WINDOW_BYTES } from '../../../shared/wire/frames.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
@@ -154,8 +154,8 @@ interface Sink {
 }
 
 /**
- * Copies a body with backpressure until it ends or the client disconnects. What waits ahead of the client counts against
- * `responseMemory` meanwhile.
+ * Copies a body with backpressure until it ends or the client disconnects. What waits ahead of the client is charged
+ * meanwhile.
  *
  * @param write returns a promise if the next part must wait. It must resolve when the sink closes.
  * @throws the upstream stream's error
@@ -172,24 +172,21 @@ export async function copyBody(
     // The stream is being discarded, so its errors are irrelevant.
     reader.cancel().catch(() => undefined);
   };
-  let aheadBytes = bufferedBytes;
+  const ahead = ledger.charge('response', bufferedBytes);
   // No frame may keep the part while it is written, because the writer can exchange it for an equal one.
   const copyPart = () =>
     reader.read().then(({ done, value }) => {
       isOver ||= done;
       if (isOver || !value?.length) return undefined;
       // The agent keeps one window filled.
-      const freedBytes = Math.max(0, Math.min(value.length, aheadBytes - WINDOW_BYTES));
-      aheadBytes -= freedBytes;
-      if (freedBytes > 0) responseMemory.add(-freedBytes);
+      ahead.resize(Math.max(ahead.bytes - value.length, Math.min(ahead.bytes, WINDOW_BYTES)));
       return write(value);
     });
-  responseMemory.add(aheadBytes);
   sink.on('close', onClose);
   try {
     while (!isOver) await copyPart();
   } finally {
-    responseMemory.add(-aheadBytes);
+    ahead.release();
     sink.off('close', onClose);
   }
 }

@@ -3,7 +3,7 @@
 import type { Worker } from 'node:cluster';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, repeat } from '../../../shared/env.ts';
-import type { AwaitConnection } from '../../../shared/node/connection-queue.ts';
+import type { Scheduler } from '../../../shared/load/scheduler.ts';
 import type { MetricFamily } from '../../../shared/telemetry/telemetry-export.ts';
 import type { SharedState } from '../../cache/store.ts';
 import type { Lease, SharedBuckets } from '../../rate-limiter.ts';
@@ -12,7 +12,7 @@ import type { HeldElsewhere } from '../../routes/held-addresses.ts';
 import { IPC_TIMEOUT_MS, IpcChannel } from './ipc-channel.ts';
 
 export interface Siblings {
-  readonly awaitConnection: AwaitConnection;
+  readonly awaitConnection: Scheduler['awaitConnection'];
   readonly buckets: SharedBuckets;
   readonly heldElsewhere: HeldElsewhere;
   readonly state: SharedState;

@@ -6,7 +6,7 @@ import { performance } from 'node:perf_hooks';
 import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
-import { DETACHED_WAIT_BYTES, requestMemory } from '../../../shared/http/request-memory.ts';
+import { DETACHED_WAIT_BYTES, ledger } from '../../../shared/load/ledger.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   type CertificateSource,
@@ -14,7 +14,6 @@ import {
   watchCertificates,
 } from '../../../shared/node/certificate-expiry.ts';
 import { descriptorUse, watchDescriptors } from '../../../shared/node/descriptor-use.ts';
-import { queuedStreams } from '../../../shared/node/http2-pacing.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
 import { reportMemoryRefusals } from '../../../shared/node/request-admission.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
@@ -40,7 +39,7 @@ export interface StartGatewayOptions {
   readonly settings: GatewaySettings;
   readonly logger: Logger;
   readonly env?: Env;
-  /** Whether nothing else in this process uses `requestMemory`. */
+  /** Whether nothing else in this process uses `ledger`. */
   readonly ownsProcess?: boolean;
 }
 
@@ -122,13 +121,14 @@ export async function startGateway({
   try {
     closers.push(await exportTelemetry(services));
     const app = createApp(services);
-    if (ownsProcess && !hasMiddleware(app)) requestMemory.waitBytes = DETACHED_WAIT_BYTES;
+    if (siblings) services.scheduler.awaitConnection = siblings.awaitConnection;
+    if (ownsProcess && !hasMiddleware(app)) ledger.waitBytes = DETACHED_WAIT_BYTES;
     closers.push((await openDnsListener(services))?.close);
     listener = await openListener({
       ...settings,
       ...settings.listen,
       spreadsStreams: cluster.worker && lacksRoomForWatches(services),
-      awaitConnection: siblings?.awaitConnection,
+      scheduler: services.scheduler,
       tls,
       clock,
       fetch: app.fetch,
@@ -157,7 +157,7 @@ export async function startGateway({
 
 /** A connection stays in one process, whose share of the limits must then suffice for all of its streams. */
 function lacksRoomForWatches({ pool, settings, transport }: Services): () => boolean {
-  const isSmall = settings.maxInFlight <= WATCH_ROOM.requests || requestMemory.limitBytes < WATCH_ROOM.bytes;
+  const isSmall = settings.maxInFlight <= WATCH_ROOM.requests || ledger.limitBytes < WATCH_ROOM.bytes;
   let hasMultiplexed = false;
   return () => {
     hasMultiplexed ||= pool.nodes().some(({ url }) => transport.maxBlockingQueries?.(url) !== undefined);
@@ -196,11 +196,10 @@ async function drain(services: Services, listener: Listener): Promise<void> {
   const deadlineMs = clock.monotonicMs() + settings.drainMs;
   await sleep(clock, Math.min(MAX_LINGER_MS, settings.drainMs / 4));
   const closed = listener.close();
-  const total = () => inFlight.total() + queuedStreams();
-  await untilIdle({ total }, clock, deadlineMs - clock.monotonicMs());
+  await untilIdle(inFlight, clock, deadlineMs - clock.monotonicMs());
   // node:http2 sends the last responses at the end of the turn.
   await new Promise(setImmediate);
-  if (total() > 0) logger.warn('shutdown aborted in-flight requests', { count: total() });
+  if (inFlight.total() > 0) logger.warn('shutdown aborted in-flight requests', { count: inFlight.total() });
   listener.destroyConnections();
   await closed;
 }

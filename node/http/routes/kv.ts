@@ -1,7 +1,7 @@
 /** `/v1/kv/:key`. The key is the decoded path after the prefix. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { LARGE_RESPONSE_BYTES } from '../../../shared/http/response-memory.ts';
+import { LARGE_RESPONSE_BYTES } from '../../../shared/load/limits.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import type { JsonReply } from '../../rpc/backend.ts';
 import { type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';

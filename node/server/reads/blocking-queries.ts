@@ -3,7 +3,7 @@
 import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { requestMemory } from '../../../shared/http/request-memory.ts';
+import { type Charge, ledger } from '../../../shared/load/ledger.ts';
 import type { CachedResult } from './cached-result.ts';
 
 /** Ends a blocking query whose caller's permissions may have changed, so that it is authorized again. */
@@ -30,6 +30,7 @@ export interface Waiter {
   readonly signal: AbortSignal | undefined;
   readonly permissionChange: Cancellation | undefined;
   readonly onAbort: () => void;
+  readonly charge: Charge;
   timer: Timer | undefined;
   readonly resolve: (result: CachedResult) => void;
   readonly reject: (error: unknown) => void;
@@ -83,13 +84,13 @@ export class BlockingQueries {
         signal,
         permissionChange,
         onAbort: () => callbacks.aborted(waiter, signal?.aborted ? signal.reason : PERMISSIONS_CHANGED),
+        charge: ledger.charge('wait', ledger.waitBytes),
         timer: undefined,
         resolve,
         reject,
       };
       waiter.timer = this.#afterWait(waitMs, () => callbacks.timedOut(waiter));
       this.#count++;
-      requestMemory.addWaits(1);
       waiters.add(waiter);
       signal?.addEventListener('abort', waiter.onAbort);
       permissionChange?.add(waiter.onAbort);
@@ -100,7 +101,7 @@ export class BlockingQueries {
   end(waiters: Set<Waiter>, waiter: Waiter): boolean {
     if (!waiters.delete(waiter)) return false;
     this.#count--;
-    requestMemory.addWaits(-1);
+    waiter.charge.release();
     waiter.timer?.cancel();
     waiter.signal?.removeEventListener('abort', waiter.onAbort);
     waiter.permissionChange?.remove(waiter.onAbort);

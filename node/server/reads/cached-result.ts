@@ -1,8 +1,8 @@
 /** A query result with its rendered JSON bodies, shared by identical requests. */
 
-import type { Flow } from '../../../shared/callers/scheduler.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { compactBytes } from '../../../shared/http/body.ts';
+import type { Flow } from '../../../shared/load/scheduler.ts';
 import { type RenderedPart, renderInParts } from '../../lib/json-parts.ts';
 import { LazyList, materialize } from '../../lib/lazy-list.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';

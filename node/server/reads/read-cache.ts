@@ -4,11 +4,11 @@
  */
 
 import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
-import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock, Env, Random, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
 import { boundedWaitMs } from '../../../shared/http/foreign-index.ts';
+import type { Scheduler } from '../../../shared/load/scheduler.ts';
 import { heapLimit } from '../../../shared/node/memory-limit.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';

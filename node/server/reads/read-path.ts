@@ -2,10 +2,10 @@
 
 import { BurstPacer, TURN_BATCH } from '../../../shared/async/burst-pacer.ts';
 import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
-import type { Scheduler } from '../../../shared/callers/scheduler.ts';
 import type { Env } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
+import type { Scheduler } from '../../../shared/load/scheduler.ts';
 import { TRUSTED } from '../../acl/caller.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import {

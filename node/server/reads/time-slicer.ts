@@ -3,14 +3,10 @@
  * between.
  */
 
-import {
-  type Flow,
-  NOTABLE_WAIT_MS,
-  OVERLOAD_MS,
-  type Scheduler,
-} from '../../../shared/callers/scheduler.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../../../shared/load/limits.ts';
+import type { Flow, Scheduler } from '../../../shared/load/scheduler.ts';
 import type { Steps } from '../../lib/steps.ts';
 
 /** Approximate time for which a slice blocks the event loop. */

@@ -6,7 +6,7 @@ import type { Env, Timer } from '../../env.ts';
 import { plainAddress } from '../../formats/ip.ts';
 import type { Logger } from '../../log.ts';
 import { bindTcp } from '../bind-tcp.ts';
-import { descriptorReserve } from '../descriptor-reserve.ts';
+import { type Connection, ConnectionSet } from '../connection.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface TcpLimits {
@@ -32,12 +32,10 @@ export async function listenTcp(
   env: Env,
   log: Logger,
 ): Promise<TcpListener> {
-  const connections = new Set<net.Socket>();
+  const connections = new ConnectionSet(env.clock);
   const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-    if (!descriptorReserve.admit(socket)) return;
-    connections.add(socket);
-    socket.on('close', () => connections.delete(socket));
-    serveConnection(socket, resolver, limits, env, log);
+    const connection = connections.accept(socket);
+    if (connection !== undefined) serveConnection(connection, resolver, limits, env, log);
   });
   server.maxConnections = limits.maxConnections;
   await new Promise<void>((resolve, reject) => {
@@ -54,24 +52,24 @@ export async function listenTcp(
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
-        for (const socket of connections) socket.destroy();
+        connections.destroyAll();
       }),
   };
 }
 
 /** Answers go out as they are ready, which may not be the order of the queries (RFC 7766 §7). */
 function serveConnection(
-  socket: net.Socket,
+  connection: Connection,
   resolver: Pick<DnsResolver, 'answer'>,
   limits: TcpLimits,
   env: Env,
   log: Logger,
 ): void {
+  const { socket } = connection;
   const client = plainAddress(socket.remoteAddress ?? '');
   const clientPort = socket.remotePort;
   const frames = new FrameReader();
   let pending = 0;
-  let queries = 0;
   let hasEnded = false;
   let idle: Timer | undefined;
 
@@ -102,15 +100,17 @@ function serveConnection(
     while (pending < limits.maxPipelined && !socket.writableNeedDrain) {
       const query = frames.next();
       if (query === undefined) break;
-      queries++;
+      const end = connection.begin();
       restartIdle();
       const reply = resolver.answer(query, 'tcp', client, clientPort);
-      if (reply instanceof Promise) void sendLater(reply);
-      else send(reply);
+      if (reply instanceof Promise) void sendLater(reply.finally(end));
+      else {
+        send(reply);
+        end();
+      }
     }
     socket.uncork();
-    if (pending === 0 && frames.held === 0) descriptorReserve.markIdle(socket, queries);
-    else descriptorReserve.unmarkIdle(socket);
+    if (!connection.holdPartial(frames.held)) return void socket.destroy();
     const isFull = pending >= limits.maxPipelined || socket.writableNeedDrain;
     if (isFull) socket.pause();
     else if (hasEnded && pending === 0) socket.end();

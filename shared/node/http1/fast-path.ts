@@ -6,12 +6,11 @@
 
 import type { Socket } from 'node:net';
 import { TURN_BATCH } from '../../async/burst-pacer.ts';
-import type { Clock, Timer } from '../../env.ts';
-import { requestBytes, requestMemory } from '../../http/request-memory.ts';
-import { countLargeBuffer, SHORT_IDLE_MS, SMALL_READ_BYTES } from '../connection-memory.ts';
-import { ConnectionQueue } from '../connection-queue.ts';
-import { descriptorReserve } from '../descriptor-reserve.ts';
-import { isStalled, STALL_SWEEP_MS } from '../stalls.ts';
+import type { Clock } from '../../env.ts';
+import { ledger, requestBytes } from '../../load/ledger.ts';
+import { RECEIVE_MS } from '../../load/limits.ts';
+import { type Connection, connectionOf, type Protocol } from '../connection.ts';
+import { LARGE_BUFFER_BYTES, SMALL_READ_BYTES } from '../handshakes.ts';
 import { REQUEST_TIMEOUT } from './malformed-requests.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
@@ -43,24 +42,12 @@ export interface FastPathOptions {
    * request that arrives in several pieces.
    */
   readonly requestTimeoutMs: number | undefined;
-  /** How long a connection may be idle between requests. */
-  readonly idleMs: number;
   readonly clock: Clock;
   readonly openExchange: (socket: Socket, parts: Http1Parts) => FastExchange;
   /** Takes over a paused socket. `head` is a view of its unread bytes, for protocol detection. */
   readonly handOver: (socket: Socket, head: Uint8Array) => void;
 }
 
-export interface FastPath {
-  /** Takes over a new connection. */
-  accept(socket: Socket): void;
-  /** Closes idle connections now, and the others after their current response. */
-  close(): void;
-  destroyAll(): void;
-}
-
-/** Time allowed to receive a request, or to start the first one. Matches node:http's header timeout. */
-const RECEIVE_TIMEOUT_MS = 60_000;
 /** The socket is paused when pipelined requests exceed this size. */
 const MAX_PIPELINED_BYTES = 64 * 1024;
 /** Larger headers are parsed for each request, so that an idle connection holds little memory. */
@@ -68,52 +55,14 @@ const MAX_KEPT_HEADER_BYTES = 3072;
 const refusal = (text: string) =>
   `HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${text.length}\r\n\r\n${text}`;
 
-export function createFastPath(options: FastPathOptions): FastPath {
-  const shared: Shared = {
-    ...options,
-    reader: new Http1Parser(options.maxHeaderBytes),
-    open: new Set(),
-    queue: new ConnectionQueue(),
-    isClosing: false,
-    receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs ?? RECEIVE_TIMEOUT_MS),
-  };
-  const sweepMs = Math.min(STALL_SWEEP_MS, shared.receiveTimeoutMs);
-  let sweeping: Timer | undefined;
-  // After an event loop stall, timers fire before pending data is read. Defer the check until sockets were
-  // polled.
-  const sweep = () => {
-    const nowMs = options.clock.monotonicMs();
-    sweeping = options.clock.setTimer(0, () => {
-      sweeping = undefined;
-      for (const connection of shared.open) connection.sweep(nowMs);
-      schedule();
-    });
-  };
-  const schedule = () => {
-    if (sweeping === undefined && shared.open.size > 0) sweeping = options.clock.setTimer(sweepMs, sweep);
-  };
-  return {
-    accept: (socket) => {
-      shared.open.add(new Http1Connection(socket, shared));
-      schedule();
-    },
-    close: () => {
-      shared.isClosing = true;
-      for (const connection of [...shared.open]) connection.closeWhenIdle();
-    },
-    destroyAll: () => {
-      sweeping?.cancel();
-      for (const connection of [...shared.open]) connection.destroy();
-    },
-  };
+/** @returns the function that takes over a new connection */
+export function createFastPath(options: FastPathOptions): (socket: Socket) => void {
+  const shared: Shared = { ...options, reader: new Http1Parser(options.maxHeaderBytes) };
+  return (socket) => void new Http1Connection(socket, shared);
 }
 
 interface Shared extends FastPathOptions {
   readonly reader: Http1Parser;
-  readonly open: Set<Http1Connection>;
-  readonly queue: ConnectionQueue;
-  isClosing: boolean;
-  readonly receiveTimeoutMs: number;
 }
 
 const CONNECTION = Symbol('fast path connection');
@@ -125,7 +74,8 @@ interface Http1Socket extends Socket {
 /**
  * Invariant: `#exchange` is the in-flight request; `#unread` holds pipelined bytes or an incomplete request.
  */
-class Http1Connection {
+class Http1Connection implements Protocol {
+  readonly #connection: Connection;
   readonly #socket: Http1Socket;
   readonly #shared: Shared;
   readonly #clientAddress: string;
@@ -133,49 +83,35 @@ class Http1Connection {
   #unread: Buffer | undefined;
   /** The headers of the last request, unless they were large. */
   #block: HeaderBlock | undefined;
-  #requests = 0;
   #pipelined = 0;
   /** Whether the next pipelined request waits for its turn. `#exchange` is then complete. */
   #isYielding = false;
   #hasLargeBuffer = false;
-  /** When the connection became idle, or the incomplete request began. */
-  #sinceMs: number;
-  /** Reserved in `requestMemory` for `#exchange` and for `#unread`. */
-  #admittedBytes = 0;
-  #unparsedBytes = 0;
+  /** When the incomplete request began, or 0. */
+  #sinceMs = 0;
+  #endRequest: (() => void) | undefined;
 
   constructor(socket: Http1Socket, shared: Shared) {
     this.#socket = socket;
     this.#shared = shared;
     this.#clientAddress = socket.remoteAddress?.replace(/^::ffff:/, '') ?? '';
-    this.#sinceMs = shared.clock.monotonicMs();
+    this.#connection = connectionOf(socket);
+    this.#connection.protocol = this;
     socket[CONNECTION] = this;
     // Shared listeners avoid allocating closures for each of tens of thousands of connections.
-    socket.on('end', onEnd).on('error', onError).on('close', onClose);
-    // A TLS connection was queued for its handshake.
-    if ('encrypted' in socket) this.#start();
-    else shared.queue.addPlain(this.#clientAddress, () => this.#start());
-    descriptorReserve.markIdle(socket, 0);
-  }
-
-  #start(): boolean {
-    if (this.#socket.writable) this.#socket.on('data', onData).resume();
-    return this.#socket.writable;
+    socket.on('end', onEnd).on('error', onError).on('close', onClose).on('data', onData).resume();
   }
 
   receive(chunk: Buffer): void {
-    descriptorReserve.unmarkIdle(this.#socket);
     if (chunk.length > SMALL_READ_BYTES && !this.#hasLargeBuffer && 'encrypted' in this.#socket) {
       this.#hasLargeBuffer = true;
-      countLargeBuffer(this.#socket);
+      this.#connection.add('connection', LARGE_BUFFER_BYTES);
     }
-    if (this.#unread === undefined && this.#exchange === undefined)
-      this.#sinceMs = this.#shared.clock.monotonicMs();
     const bytes = this.#unread === undefined ? chunk : Buffer.concat([this.#unread, chunk]);
     this.#unread = bytes;
     if (this.#exchange === undefined) this.#next(bytes);
     else if (bytes.length > MAX_PIPELINED_BYTES) this.#socket.pause();
-    this.#countMemory();
+    this.#holdUnread();
   }
 
   /** The client has closed its sending side. The connection closes after the requests that it has already sent. */
@@ -185,56 +121,40 @@ class Http1Connection {
   }
 
   closed(): void {
-    descriptorReserve.unmarkIdle(this.#socket);
-    this.#shared.open.delete(this);
     this.#exchange?.abandon();
-    this.#exchange = undefined;
     this.#unread = undefined;
-    this.#countMemory();
+    this.#endExchange();
   }
 
-  closeWhenIdle(): void {
+  drain(): void {
     if (this.#exchange === undefined) this.#socket.destroySoon();
     else this.#exchange.closesAfter = true;
   }
 
-  destroy(): void {
-    this.#socket.destroy();
-  }
-
-  sweep(nowMs: number): void {
-    if (isStalled(this.#socket, nowMs)) {
-      this.#socket.destroy();
-      return;
+  sweep(nowMs: number): boolean {
+    const limitMs = Math.min(RECEIVE_MS, this.#shared.requestTimeoutMs ?? RECEIVE_MS);
+    if (this.#exchange === undefined && this.#unread !== undefined && nowMs - this.#sinceMs >= limitMs) {
+      this.#socket.write(REQUEST_TIMEOUT);
+      this.#stop();
     }
-    if (this.#exchange !== undefined) return;
-    const { idleMs, receiveTimeoutMs } = this.#shared;
-    const limitMs = this.#unread === undefined && this.#requests > 0 ? idleMs : receiveTimeoutMs;
-    const isDispensable = this.#unread === undefined && this.#shouldMakeRoom();
-    if (nowMs - this.#sinceMs < (isDispensable ? SHORT_IDLE_MS : limitMs)) return;
-    if (this.#unread !== undefined) this.#socket.write(REQUEST_TIMEOUT);
-    this.#socket.destroySoon();
+    return false;
   }
 
-  #shouldMakeRoom(): boolean {
-    return 'encrypted' in this.#socket && requestMemory.isShort;
+  #holdUnread(): void {
+    if (this.#socket[CONNECTION] === this && !this.#connection.holdPartial(this.#unread?.length ?? 0))
+      this.#stop();
   }
 
-  #countMemory(): void {
-    if (this.#exchange === undefined) this.#release();
-    const beforeBytes = this.#unparsedBytes;
-    this.#unparsedBytes = this.#unread?.length ?? 0;
-    if (!requestMemory.resizeUnparsed(beforeBytes, this.#unparsedBytes)) this.#stop();
-  }
-
-  #release(): void {
-    requestMemory.release(this.#admittedBytes);
-    this.#admittedBytes = 0;
+  #endExchange(): void {
+    this.#exchange = undefined;
+    this.#endRequest?.();
+    this.#endRequest = undefined;
   }
 
   /** Serves nothing further, and closes once what has been written is sent. */
   #stop(): void {
     this.#unread = undefined;
+    this.#connection.holdPartial(0);
     this.#socket.off('data', onData).destroySoon();
   }
 
@@ -247,10 +167,12 @@ class Http1Connection {
       return;
     }
     if (request === 'incomplete') {
+      this.#sinceMs ||= this.#shared.clock.monotonicMs();
       if (bytes === this.#unread && this.#socket.isPaused()) this.#socket.resume();
       return;
     }
     this.#unread = request.end === bytes.length ? undefined : bytes.subarray(request.end);
+    this.#sinceMs = 0;
     this.#serve(request, bytes);
   }
 
@@ -259,12 +181,14 @@ class Http1Connection {
       request.end === request.bodyStart ? undefined : bytes.subarray(request.bodyStart, request.end);
     const { method, target, headers } = request;
     const neededBytes = requestBytes(target, headers) + (body?.length ?? 0);
-    if (!requestMemory.admit(neededBytes, target)) {
-      this.#socket.write(refusal(requestMemory.refusal));
+    const charge = ledger.admitRequest(neededBytes, target);
+    if (charge === undefined) {
+      this.#socket.write(refusal(ledger.refusal));
       this.#stop();
       return;
     }
-    this.#admittedBytes = neededBytes;
+    const { makesRoom } = this.#connection;
+    this.#endRequest = this.#connection.begin(charge);
     const exchange = this.#shared.openExchange(this.#socket, {
       method,
       target,
@@ -272,10 +196,8 @@ class Http1Connection {
       body,
       clientAddress: this.#clientAddress,
     });
-    exchange.closesAfter =
-      request.block.isLast || this.#shared.isClosing || (this.#requests === 0 && this.#shouldMakeRoom());
+    exchange.closesAfter = request.block.isLast || makesRoom || this.#connection.isDraining;
     this.#exchange = exchange;
-    this.#requests++;
     this.#block = request.block.bytes.length > MAX_KEPT_HEADER_BYTES ? undefined : request.block;
     exchange.serve(() => this.#onResponseSent(exchange));
   }
@@ -293,16 +215,13 @@ class Http1Connection {
       setImmediate(() => this.#onResponseSent(exchange));
       return;
     }
-    this.#exchange = undefined;
-    this.#release();
-    this.#sinceMs = this.#shared.clock.monotonicMs();
+    this.#endExchange();
     if (exchange.closesAfter) {
       this.#stop();
       return;
     }
-    if (this.#unread === undefined) descriptorReserve.markIdle(socket, this.#requests);
-    else this.#next(this.#unread);
-    this.#countMemory();
+    if (this.#unread !== undefined) this.#next(this.#unread);
+    this.#holdUnread();
     // A request that completes within this turn does not wait, so it gets its response.
     if (socket.readableEnded) setImmediate(() => this.end());
     if (this.#exchange === undefined && socket.isPaused() && socket[CONNECTION] === this) socket.resume();
@@ -310,7 +229,7 @@ class Http1Connection {
 
   #handOver(bytes: Buffer): void {
     const socket = this.#socket;
-    this.#shared.open.delete(this);
+    this.#connection.holdPartial(0);
     socket.off('data', onData).off('end', onEnd).off('error', onError).off('close', onClose);
     socket[CONNECTION] = undefined;
     this.#unread = undefined;

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
-import { OVERLOAD_MS } from '../../../shared/callers/scheduler.ts';
+import { OVERLOAD_MS } from '../../../shared/load/limits.ts';
 import { pace } from '../../timing.ts';
 
 let cluster: LocalCluster;

@@ -5,7 +5,7 @@
  */
 
 import { expect, test } from 'vitest';
-import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../../../shared/callers/scheduler.ts';
+import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../../../shared/load/limits.ts';
 import { runTwin } from './twin.ts';
 import { generateWorkload, OPERATIONS } from './workloads.ts';
 

@@ -1,27 +1,25 @@
 /**
- * Orders the work of one event loop: by arrival, and during an overload by start-time fair queueing (Goyal, Vin and
+ * The run queue of one event loop. It orders work by arrival, and during an overload by start-time fair queueing (Goyal, Vin and
  * Cheng, SIGCOMM 1996). A task waits only while the loop has other work, never for another request's response.
  */
 
-import { watchAcceptedConnections } from '../async/accepted-connections.ts';
 import type { Cancellation } from '../async/cancellation.ts';
 import { DeadlineQueue } from '../collections/deadline-queue.ts';
 import type { Clock } from '../env.ts';
+import { NOTABLE_WAIT_MS, OVERLOAD_MS, SLICE_MS } from './limits.ts';
 
-/** A backlog that lasts longer is an overload. A load that needs under 70 % of every second cannot cause one. */
-export const OVERLOAD_MS = 700;
-/** The time for tasks per event-loop turn. It is long, so that sliced background work barely slows a burst. */
-const SLICE_MS = 25;
-/** Each Raft message, accepted connection and batch of datagrams waits for a turn. */
-const OVERLOAD_SLICE_MS = 4;
-/** While connections may be waiting too, a backlog gets about as much time per turn as accepting one takes. */
-const ACCEPTING_SLICE_MS = 0.2;
+/** Work that waits for time on the event loop, and work that waits for a condition. */
+export const QUEUE_CLASSES = ['handshake', 'request', 'response', 'memory', 'upload', 'socket'] as const;
+export type QueueClass = (typeof QUEUE_CLASSES)[number];
+
+/** With more waiting, accepting has no priority, which leaves further connections to the kernel's queue. */
+const MAX_HANDSHAKES = 8192;
+/** Most conditions have no event. */
+const POLL_MS = 5;
 /** Matches a gateway's batch. A task for each of its key reads would add a fifth to a server's CPU time. */
 const MAX_REQUESTS_PER_TASK = 16;
 /** `queueMicrotask` would create an async resource for each call. */
 const RESOLVED = Promise.resolve();
-/** A longer wait is reported, if an overload caused it. */
-export const NOTABLE_WAIT_MS = 100;
 
 /** One caller's queue. Only the scheduler changes its fields. */
 export class Flow {
@@ -45,6 +43,7 @@ export interface Task {
   /** False if the task was cancelled. */
   readonly ready: Promise<boolean>;
   readonly flow: Flow;
+  readonly kind: QueueClass;
   readonly order: number;
   readonly sinceMs: number;
   /** Set while it waits. */
@@ -52,6 +51,25 @@ export interface Task {
   older: Task | undefined;
   newer: Task | undefined;
 }
+
+export interface Wait {
+  /** Takes what the work needs, if that is available. */
+  readonly tryStart: (waitedMs: number) => boolean;
+  readonly isCancelled: () => boolean;
+  readonly timeoutMs?: number;
+  /** Is told of a notable wait. */
+  readonly flow?: Flow | undefined;
+}
+
+interface PendingWait extends Wait {
+  readonly kind: QueueClass;
+  readonly sinceMs: number;
+  readonly resolve: (hasStarted: boolean) => void;
+  isReported: boolean;
+}
+
+const perClass = () =>
+  Object.fromEntries(QUEUE_CLASSES.map((kind) => [kind, 0])) as Record<QueueClass, number>;
 
 /**
  * Invariants: a flow with tasks has one entry in `#flows`, whose key is at most its `usedMs` and oldest `order`. Outside
@@ -64,11 +82,19 @@ export class Scheduler {
   isSharing = true;
   /** The owner of the running task. */
   current: Flow | undefined;
+  /** Calls back at the end of the turn by which a connection that is now in the kernel's queue will have been accepted. */
+  awaitConnection: (callback: () => void) => unknown = (callback) => setImmediate(callback);
+  /** The tasks that wait for time. */
   waiting = 0;
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  /** What waits now, and how long everything has waited that no longer does. */
+  readonly queued = perClass();
+  readonly waitedMs = perClass();
+  readonly #clock: Clock;
+  readonly #waits = new Set<PendingWait>();
   readonly #flows = new DeadlineQueue<Flow>();
-  readonly #hasAccepted = watchAcceptedConnections();
-  #isAccepting = false;
+  #hasAccepted = false;
+  /** Set while every turn accepts a connection: how far tasks have exceeded their time since. */
+  #debtMs: number | undefined;
   #order = 0;
   /** A flow that was idle starts here, so idleness earns no credit. */
   #virtualMs = 0;
@@ -79,16 +105,17 @@ export class Scheduler {
   #backlogStartMs: number | undefined;
   #awaitsMicrotasks = false;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** @returns undefined if the work may run now */
-  enqueue(flow: Flow, nowMs = this.#clock.monotonicMs()): Task | undefined {
+  enqueue(flow: Flow, kind: QueueClass = 'request', nowMs = this.#clock.monotonicMs()): Task | undefined {
     if (!this.isSlicing) return undefined;
     if (this.current === undefined && this.#backlogStartMs === undefined && this.#hasTime(nowMs)) {
-      this.#start(flow, nowMs);
-      return undefined;
+      if (kind !== 'handshake') return void this.#start(flow, nowMs);
+      // Only the end of the turn shows whether it is the first of a storm.
+      this.#beginSlice(nowMs);
     }
     const { promise: ready, resolve } = Promise.withResolvers<boolean>();
     const older = flow.newest;
@@ -96,6 +123,7 @@ export class Scheduler {
       ready,
       resolve,
       flow,
+      kind,
       order: this.#order++,
       sinceMs: nowMs,
       older,
@@ -105,6 +133,7 @@ export class Scheduler {
     else older.newer = task;
     flow.newest = task;
     this.waiting++;
+    this.queued[kind]++;
     this.#backlogStartMs ??= nowMs;
     if (!flow.isListed) this.#list(flow);
     return task;
@@ -113,7 +142,22 @@ export class Scheduler {
   /** Like `enqueue`, but while nothing waits, a small request becomes part of its caller's running task. */
   enqueueSmall(flow: Flow, nowMs: number): Task | undefined {
     const mayJoin = flow === this.current && this.#backlogStartMs === undefined && this.#hasTime(nowMs);
-    return mayJoin && this.#taskRequests++ < MAX_REQUESTS_PER_TASK ? undefined : this.enqueue(flow, nowMs);
+    return mayJoin && this.#taskRequests++ < MAX_REQUESTS_PER_TASK
+      ? undefined
+      : this.enqueue(flow, 'request', nowMs);
+  }
+
+  /** Waits for a condition. Earlier waits try first, but none blocks another. @returns false after a cancellation or the timeout */
+  until(kind: QueueClass, wait: Wait): Promise<boolean> {
+    if (this.#waits.size === 0) this.#clock.setTimer(POLL_MS, this.#poll);
+    this.queued[kind]++;
+    const sinceMs = this.#clock.monotonicMs();
+    return new Promise((resolve) => this.#waits.add({ ...wait, kind, sinceMs, resolve, isReported: false }));
+  }
+
+  /** Node.js accepts one connection per listener and turn, so turns must be short while more wait in the kernel's queue. */
+  noteAccepted(): void {
+    this.#hasAccepted = true;
   }
 
   /** Does nothing if the task has started. */
@@ -129,7 +173,7 @@ export class Scheduler {
   resumeAfter<T>(pending: Promise<T>, flow = this.current, gone?: Cancellation): Promise<T> {
     if (flow === undefined) return pending;
     return pending.then((value) =>
-      gone?.isCancelled ? value : (this.enqueue(flow)?.ready.then(() => value) ?? value),
+      gone?.isCancelled ? value : (this.enqueue(flow, 'response')?.ready.then(() => value) ?? value),
     );
   }
 
@@ -152,9 +196,9 @@ export class Scheduler {
   }
 
   #hasTime(nowMs: number): boolean {
+    if (this.#debtMs !== undefined) return this.#debtMs < 0;
     const usedMs = nowMs - (this.#sliceStartMs ?? nowMs);
-    if (this.#isAccepting) return usedMs < ACCEPTING_SLICE_MS;
-    return usedMs < (this.#isOverloaded(nowMs) ? OVERLOAD_SLICE_MS : SLICE_MS);
+    return usedMs < (this.#isOverloaded(nowMs) ? SLICE_MS.overload : SLICE_MS.usual);
   }
 
   #list(flow: Flow): void {
@@ -167,10 +211,14 @@ export class Scheduler {
     this.current = flow;
     this.#taskStartMs = nowMs;
     this.#taskRequests = 1;
-    if (this.#sliceStartMs === undefined) setImmediate(this.#endTurn);
-    this.#sliceStartMs ??= nowMs;
+    this.#beginSlice(nowMs);
     if (!this.#awaitsMicrotasks) void RESOLVED.then(this.#afterMicrotasks);
     this.#awaitsMicrotasks = true;
+  }
+
+  #beginSlice(nowMs: number): void {
+    if (this.#sliceStartMs === undefined) setImmediate(this.#endTurn);
+    this.#sliceStartMs ??= nowMs;
   }
 
   /** A tick that a microtask schedules runs once the microtask queue is empty. */
@@ -182,23 +230,53 @@ export class Scheduler {
     this.#awaitsMicrotasks = false;
     if (this.#backlogStartMs === undefined) return;
     const nowMs = this.#clock.monotonicMs();
+    if (this.#debtMs !== undefined) this.#debtMs += Math.min(nowMs - this.#taskStartMs, SLICE_MS.overload);
     if (flow !== undefined && this.#isOverloaded(nowMs)) {
       flow.usedMs += nowMs - this.#taskStartMs;
       this.#maxUsedMs = Math.max(this.#maxUsedMs, flow.usedMs);
     }
-    if (this.waiting === 0 || this.#hasTime(nowMs)) this.#startNext(nowMs);
+    // A debt outlasts an empty queue, because the rest of a storm is still in the kernel's.
+    if (this.#hasTime(nowMs) || (this.waiting === 0 && this.#debtMs === undefined)) this.#startNext(nowMs);
   };
 
   readonly #endTurn = (): void => {
     this.#sliceStartMs = undefined;
-    this.#isAccepting = this.#hasAccepted() && this.waiting > 0;
-    if (this.#backlogStartMs !== undefined) this.#startNext(this.#clock.monotonicMs());
+    const isAccepting =
+      this.#hasAccepted && this.#backlogStartMs !== undefined && this.queued.handshake < MAX_HANDSHAKES;
+    this.#hasAccepted = false;
+    this.#debtMs = isAccepting ? Math.max(0, this.#debtMs ?? 0) - SLICE_MS.accepting : undefined;
+    if ((this.#debtMs ?? 0) > 0) this.awaitConnection(this.#endTurn);
+    else if (this.#backlogStartMs !== undefined) this.#startNext(this.#clock.monotonicMs());
   };
+
+  readonly #poll = (): void => {
+    const nowMs = this.#clock.monotonicMs();
+    for (const wait of this.#waits) {
+      const waitedMs = nowMs - wait.sinceMs;
+      if (waitedMs > NOTABLE_WAIT_MS && !wait.isReported) {
+        wait.isReported = true;
+        wait.flow?.onDelayed();
+      }
+      const isCancelled = wait.isCancelled();
+      const hasStarted = !isCancelled && wait.tryStart(waitedMs);
+      if (!hasStarted && !isCancelled && waitedMs < (wait.timeoutMs ?? Number.POSITIVE_INFINITY)) continue;
+      this.#waits.delete(wait);
+      this.#count(wait.kind, waitedMs);
+      wait.resolve(hasStarted);
+    }
+    // Each pass visits all waits.
+    if (this.#waits.size > 0) this.#clock.setTimer(POLL_MS + this.#waits.size / 200, this.#poll);
+  };
+
+  #count(kind: QueueClass, waitedMs: number): void {
+    this.queued[kind]--;
+    this.waitedMs[kind] += waitedMs;
+  }
 
   #startNext(nowMs: number): void {
     const task = this.#first();
     if (task === undefined) {
-      this.#backlogStartMs = undefined;
+      this.#backlogStartMs = this.#debtMs = undefined;
       this.#virtualMs = this.#maxUsedMs;
       return;
     }
@@ -226,6 +304,7 @@ export class Scheduler {
     if (newer === undefined) flow.newest = older;
     else newer.older = older;
     this.waiting--;
+    this.#count(task.kind, nowMs - task.sinceMs);
     if (nowMs - task.sinceMs > NOTABLE_WAIT_MS && this.#isOverloaded(nowMs)) flow.onDelayed();
     task.resolve?.(mayRun);
     task.older = task.newer = task.resolve = undefined;

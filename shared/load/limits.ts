@@ -1,0 +1,77 @@
+/** The limits of load control that depend on each other. Their relations are asserted below. */
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** Leaves room for the largest requests. */
+export const MIN_MEMORY_LIMIT_BYTES = 128 * MIB;
+/** Above a head with a JWT or with many cookies. */
+export const LARGE_REQUEST_BYTES = 32 * KIB;
+/** Smaller responses never wait. */
+export const LARGE_RESPONSE_BYTES = 64 * KIB;
+
+/** Parts of the process's memory. They are separate, so that one kind of use cannot exclude the others. */
+export const SHARES = {
+  request: 1 / 3,
+  /** The part of `request` that watches may fill. The rest is for heartbeats. */
+  watch: 0.3,
+  largeRequest: 1 / 8,
+  partialRequest: 1 / 16,
+  response: 1 / 3,
+  /** Responses may use this however full the memory is, because the watches that fill it end only with their responses. */
+  minResponse: 1 / 32,
+  tlsBuffer: 1 / 16,
+  http2Window: 1 / 16,
+};
+
+/** Levels of the total. What is needed least is refused first. */
+export const LEVELS = {
+  /** Buffers never shrink, so they leave room for the watchers that return after their responses. */
+  tlsBuffer: 0.705,
+  idle: 0.905,
+  watch: 0.91,
+  multiplexedWatch: 0.92,
+  connection: 0.94,
+  largeRequest: 0.96,
+  /** A connection's only stream, which a flood of connections or of streams must not keep out. */
+  soleStream: 0.98,
+};
+
+/** Watches are refused beyond this share of the heap. From 0.8, V8 may give up on it. */
+export const HEAP_SHARE = 0.68;
+
+/** A longer wait in the scheduler is reported, if an overload caused it. */
+export const NOTABLE_WAIT_MS = 100;
+/** A backlog that lasts longer is an overload. A load that needs under 70 % of every second cannot cause one. */
+export const OVERLOAD_MS = 700;
+/** The time for queued work per event-loop turn. */
+export const SLICE_MS = {
+  /** Long, so that sliced background work barely slows a burst. */
+  usual: 25,
+  /** Each Raft message, accepted connection and batch of datagrams waits for a turn. */
+  overload: 4,
+  /** On average, while connections wait in the kernel. A turn accepts one, which takes about three times as long. */
+  accepting: 0.03,
+};
+
+/** A client that has paused for less than this is at work, and a close would race with its next request. */
+export const MIN_IDLE_MS = 1000;
+/** How often connections are examined for stalls and timeouts. */
+export const SWEEP_MS = 5000;
+/** The time allowed to receive a request's head, or to start a connection's first one. It is that of node:http. */
+export const RECEIVE_MS = 60_000;
+/** A client that reads nothing for this long has stalled. */
+export const STALL_MS = 60_000;
+
+const ASCENDING = {
+  'the levels': [...Object.values(LEVELS), 1],
+  'the shares of requests': [SHARES.watch, SHARES.request],
+  'the shares of responses': [SHARES.minResponse, SHARES.response],
+  'the shares of what can wait': [SHARES.request + SHARES.response, HEAP_SHARE],
+  'the large sizes': [LARGE_REQUEST_BYTES, LARGE_RESPONSE_BYTES, SHARES.minResponse * MIN_MEMORY_LIMIT_BYTES],
+  'the times': [SLICE_MS.accepting, SLICE_MS.overload, SLICE_MS.usual, NOTABLE_WAIT_MS, OVERLOAD_MS],
+  'the timeouts': [MIN_IDLE_MS, SWEEP_MS, Math.min(RECEIVE_MS, STALL_MS) / 4],
+};
+for (const [name, values] of Object.entries(ASCENDING))
+  if (values.some((value, at) => value >= (values[at + 1] ?? Number.POSITIVE_INFINITY)))
+    throw new Error(`load control: ${name} must ascend`);
