@@ -95,6 +95,8 @@ export class Scheduler {
   #hasAccepted = false;
   /** Set while every turn accepts a connection: how far tasks have exceeded their time since. */
   #debtMs: number | undefined;
+  /** When the latest turn or task of a backlog ended. */
+  #yieldedMs = 0;
   #order = 0;
   /** A flow that was idle starts here, so idleness earns no credit. */
   #virtualMs = 0;
@@ -230,6 +232,7 @@ export class Scheduler {
     this.#awaitsMicrotasks = false;
     if (this.#backlogStartMs === undefined) return;
     const nowMs = this.#clock.monotonicMs();
+    this.#yieldedMs = nowMs;
     if (this.#debtMs !== undefined) this.#debtMs += Math.min(nowMs - this.#taskStartMs, SLICE_MS.overload);
     if (flow !== undefined && this.#isOverloaded(nowMs)) {
       flow.usedMs += nowMs - this.#taskStartMs;
@@ -241,12 +244,16 @@ export class Scheduler {
 
   readonly #endTurn = (): void => {
     this.#sliceStartMs = undefined;
+    const nowMs = this.#clock.monotonicMs();
+    // If something else makes turns long, a few ordinary clients connect in every one.
+    const isStorm = this.#hasAccepted && nowMs - this.#yieldedMs < SLICE_MS.usual;
     const isAccepting =
-      this.#hasAccepted && this.#backlogStartMs !== undefined && this.queued.handshake < MAX_HANDSHAKES;
+      isStorm && this.#backlogStartMs !== undefined && this.queued.handshake < MAX_HANDSHAKES;
+    this.#yieldedMs = nowMs;
     this.#hasAccepted = false;
     this.#debtMs = isAccepting ? Math.max(0, this.#debtMs ?? 0) - SLICE_MS.accepting : undefined;
     if ((this.#debtMs ?? 0) > 0) this.awaitConnection(this.#endTurn);
-    else if (this.#backlogStartMs !== undefined) this.#startNext(this.#clock.monotonicMs());
+    else if (this.#backlogStartMs !== undefined) this.#startNext(nowMs);
   };
 
   readonly #poll = (): void => {

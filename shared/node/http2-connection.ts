@@ -23,6 +23,16 @@ const BACKLOG_BYTES = 10e6;
 /** nghttp2 closes a connection with 5,000, which one change can cause by ending all blocking queries of a client on a slow link. */
 const MAX_UNSENT_FRAMES = 1000;
 
+/** Reading pauses for a turn after this many streams have begun or ended. Node.js would take up to 2 MiB of frames in one. */
+const EVENTS_PER_READ = 128;
+
+/** A session reads from its socket's handle, so pausing the socket has no effect. */
+interface Handle {
+  readonly writeQueueSize: number;
+  readStop(): void;
+  readStart(): void;
+}
+
 export interface Http2Options {
   readonly limits: ServerOptions;
   readonly clock: Clock;
@@ -55,6 +65,7 @@ export class Http2Connection implements Protocol {
   #heldResponses = 0;
   #releasedResponses = 0;
   #hasEnded = false;
+  #events = 0;
 
   constructor(socket: Socket, options: Http2Options) {
     // A session expects both directions to close together.
@@ -118,6 +129,23 @@ export class Http2Connection implements Protocol {
       });
   }
 
+  readonly #pace = (): void => {
+    const { scheduler, socket } = this.connection;
+    if (++this.#events !== EVENTS_PER_READ || scheduler === undefined) return;
+    const handle = () => (socket as { _handle?: Handle | null })._handle;
+    const tryStart = (): boolean => {
+      // The session stops reading too while a write is blocked, which must not be overruled.
+      if (handle()?.writeQueueSize) return false;
+      this.#events = 0;
+      if (!socket.destroyed) handle()?.readStart();
+      return true;
+    };
+    handle()?.readStop();
+    const resume = () =>
+      tryStart() || scheduler.until('socket', { tryStart, isCancelled: () => socket.destroyed });
+    setImmediate(() => setImmediate(resume));
+  };
+
   #hasRoom(): boolean {
     const isFull = this.#releasedResponses >= MAX_UNSENT_FRAMES;
     return (
@@ -133,7 +161,8 @@ export class Http2Connection implements Protocol {
       ? ledger.refuse()
       : ledger.admitsConnection(STREAM_BYTES, connection.isIdle ? LEVELS.soleStream : LEVELS.connection) &&
         ledger.admitRequest(requestBytes(target, rawHeaders), target, !connection.isIdle);
-    stream.on('error', ignore);
+    this.#pace();
+    stream.on('error', ignore).on('aborted', this.#pace);
     stream.on(
       'close',
       request ? connection.begin(request, ledger.charge('stream', STREAM_BYTES)) : connection.begin(),

@@ -11,6 +11,7 @@ import { textResponse } from '../../gateway/http/message.ts';
 import { openListeners } from '../../node/http/listeners.ts';
 import { testCa } from '../../node/tls/testing/certificates.ts';
 import { TURN_BATCH } from '../../shared/async/burst-pacer.ts';
+import { Scheduler } from '../../shared/load/scheduler.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { turnCounter } from '../../shared/testing/turn-counter.ts';
@@ -33,6 +34,7 @@ async function agent(started, cancelled, isSecure) {
       maxHeaderBytes: 8192,
     },
     clock,
+    scheduler: new Scheduler(clock),
     tls: () => tls,
     dispatch({ url }, response) {
       started.add(url);
@@ -61,6 +63,7 @@ async function gateway(started, cancelled, isSecure) {
     },
     isDraining: () => false,
     clock,
+    scheduler: new Scheduler(clock),
   });
   onTestFinished(() => {
     void listener.close();
@@ -113,6 +116,17 @@ describe.each([
       await eventually(() => cancelled.items.length === BURST, 'all cancellations');
     },
   );
+
+  test('reads a burst of HTTP/2 requests over several turns', async () => {
+    const { port, started } = await open(true);
+    const socket = connectTls({ port, host: '127.0.0.1', ALPNProtocols: ['h2'], rejectUnauthorized: false });
+    onTestFinished(() => void socket.destroy());
+    // One read of the socket takes up to 64 KiB.
+    const burst = paths(`/wait/${'a'.repeat(100)}`).map((path, i) => putFrame(2 * i + 1, path));
+    socket.resume().write(Buffer.concat([PREFACE, ...burst]));
+    await eventually(() => started.items.length === BURST, 'all requests');
+    expect(started.maxPerTurn).toBeLessThan(BURST / 2);
+  });
 
   test('starts all HTTP/2 writes of a client that disconnects without waiting', async () => {
     const { port, started } = await open(true);
