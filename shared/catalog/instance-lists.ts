@@ -37,10 +37,10 @@ export function summaryOf(entry: InstanceSummary, neighbour: InstanceSummary | u
   const other = neighbour?.Service;
   return {
     Node: {
-      Node: node.Node,
-      Address: node.Address,
+      Node: shared(node.Node, neighbour?.Node.Node),
+      Address: shared(node.Address, neighbour?.Node.Address),
       Datacenter: node.Datacenter,
-      TaggedAddresses: node.TaggedAddresses,
+      TaggedAddresses: shared(node.TaggedAddresses, neighbour?.Node.TaggedAddresses),
       Meta: shared(node.Meta, neighbour?.Node.Meta),
       Locality: shared(node.Locality, neighbour?.Node.Locality),
       PeerName: node.PeerName,
@@ -67,7 +67,7 @@ export function checkSummaries(
   neighbours: readonly CheckSummary[] = [],
 ): CheckSummary[] {
   return (checks ?? []).map((check, at) => ({
-    Node: check.Node,
+    Node: shared(check.Node, neighbours[at]?.Node),
     CheckID: shared(check.CheckID, neighbours[at]?.CheckID),
     Name: shared(check.Name, neighbours[at]?.Name),
     Status: check.Status,
