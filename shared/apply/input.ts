@@ -29,6 +29,8 @@ export type ServiceInput =
       readonly secretKeys?: readonly string[];
       /** Check columns whose empty cells stand for the registered values. */
       readonly keptColumns?: readonly Column[];
+      /** By field, the flag that turns its column into Meta. */
+      readonly metaFlags?: Readonly<Record<string, string>>;
     }
   | {
       readonly location: string;

@@ -26,7 +26,7 @@ import {
   type Send,
 } from './registry.ts';
 import { definitionOfRow, type Row, rowId, rowProblems, withKeptChecks } from './row.ts';
-import { shownId, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
+import { shownId, withDistinctPages, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
 export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
@@ -47,6 +47,8 @@ export interface ServiceStep extends Step {
   readonly before?: RegisteredInstance | undefined;
   /** The service name that it registers. */
   readonly service?: string;
+  /** The definition that it registers. A function, so that a serialized step has none of the input's secrets. */
+  readonly after?: () => ServiceDefinition;
   /** It adds an extended Meta key. One such step is written before all others, because not every refusal is predictable. */
   readonly addsKey?: true;
   /** It leaves the instance with fewer checks. */
@@ -66,6 +68,11 @@ export interface ServicePlan extends Plan<ServiceStep> {
   readonly warnings: readonly string[];
 }
 
+export interface InputPlan extends ServicePlan {
+  /** The owner's instances that are not in the input. */
+  readonly missing: readonly RegisteredInstance[];
+}
+
 export interface PlanOptions {
   /** '' leaves all owners as they are. */
   readonly owner: string;
@@ -83,9 +90,12 @@ export function planServices(
   declared: readonly ServiceInput[],
   instances: readonly RegisteredInstance[],
   options: PlanOptions,
-): ServicePlan {
-  const inputs = withDistinctTargets(declared);
+): InputPlan {
   const registered = Map.groupBy(instances, idKey);
+  const inputs = withDistinctPages(
+    withDistinctTargets(declared),
+    (id) => registered.get(id.toLowerCase())?.[0]?.Definition,
+  );
   const locations = new Map<string, string>();
   const checkOwners = new Map<string, string>();
   const steps: ServiceStep[] = [];
@@ -134,8 +144,13 @@ export function planServices(
     }
   }
   const unchanged = inputs.length - steps.length;
-  for (const instance of options.prune && options.owner !== '' ? instances : []) {
-    if (ownerOf(instance.Definition) !== options.owner || locations.has(idKey(instance))) continue;
+  const missing = instances.filter(
+    (instance) =>
+      options.owner !== '' &&
+      ownerOf(instance.Definition) === options.owner &&
+      !locations.has(idKey(instance)),
+  );
+  for (const instance of options.prune ? missing : []) {
     const name = shownId(instance.Definition);
     const reason = unmanagedReason(instance);
     if (reason !== undefined) problems.push(`cannot prune ${JSON.stringify(name)}. ${reason}`);
@@ -148,7 +163,7 @@ export function planServices(
         write: (send) => deregister(send, instance),
       });
   }
-  return { steps, unchanged, warnings, problems: problems.map(hidePasswords) };
+  return { steps, unchanged, missing, warnings, problems: problems.map(hidePasswords) };
 }
 
 /** Decides what happens to an existing entry. `conflict`: it differs and has another owner. */
@@ -284,6 +299,7 @@ function planService(
       details,
       before: present,
       service: definition.Name,
+      after: () => definition,
       ...(newKeys(definition, present).length > 0 && { addsKey: true }),
       ...(present &&
         checksOf(definition).length < checksOf(present.Definition).length && { removesChecks: true }),

@@ -20,6 +20,7 @@ import { inventoryLines, readInventory } from './lines/inventory.ts';
 import { inventoryHosts } from './lines/inventory-hosts.ts';
 import { settingEntries } from './lines/settings.ts';
 import { looksLikeYamlInventory, yamlInventoryRows } from './lines/yaml-inventory.ts';
+import { parsePort } from './row.ts';
 import type { Table, TableRow } from './tables/cells.ts';
 import { parseCsv } from './tables/csv.ts';
 import type { TableOptions } from './tables/options.ts';
@@ -159,9 +160,9 @@ function ofInventory(file: string, rows: TableRow[]): ParsedFile {
 function ofEntries(name: string, entries: readonly Entry[]): ParsedFile {
   return {
     entries: entries.length,
-    read({ service = '' }) {
+    read({ service = '', port = '' }) {
       const input = emptyInput();
-      for (const entry of entries) entry(input, service);
+      for (const entry of entries) entry(input, { service, port: parsePort(port) });
       return warnIfEmpty(name, input);
     },
   };

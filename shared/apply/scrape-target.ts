@@ -4,7 +4,7 @@ import { hidePasswords } from '../instances/passwords.ts';
 import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
-import { idPart } from './row.ts';
+import { idPart, rowId } from './row.ts';
 
 /** The tag that the documented scrape job selects. */
 export const SCRAPE_TAG = 'metrics';
@@ -39,11 +39,37 @@ export function withDistinctTargets(inputs: readonly ServiceInput[]): ServiceInp
   });
 }
 
+/**
+ * Gives rows with several URLs of one site distinct IDs. One URL has the row's derived ID, and the others append
+ * `~PATH`. A registered URL keeps its ID, whatever the order of the rows.
+ */
+export function withDistinctPages(
+  inputs: readonly ServiceInput[],
+  registered: (id: string) => ServiceDefinition | undefined,
+): ServiceInput[] {
+  const pages = inputs.flatMap((input) => {
+    if (!('row' in input) || input.row.id !== '') return [];
+    const url = input.row.meta[PROBE_TARGET_KEY] ?? '';
+    const path = /^https?:\/\/[^/?#]*\/?(.*)/is.exec(hidePasswords(url))?.[1];
+    const siteId = rowId(input.row);
+    return path === undefined ? [] : { input, url, siteId, id: `${siteId}~${idPart(path)}` };
+  });
+  const renamed = new Map<ServiceInput, ServiceInput>();
+  for (const [siteId, site] of Map.groupBy(pages, (page) => page.siteId.toLowerCase())) {
+    const current = registered(siteId)?.Meta?.[PROBE_TARGET_KEY];
+    const main = site.find(({ url }) => url === current) ?? site.find(({ id }) => !registered(id));
+    for (const { input, url, id } of site)
+      if (url !== main?.url) renamed.set(input, { ...input, row: { ...input.row, id } });
+  }
+  return inputs.map((input) => renamed.get(input) ?? input);
+}
+
 /** A new target gets the scrape tag. An existing one keeps its state, because the file has no tags to compare. */
 export function withScrapeTag(
   target: ServiceDefinition,
   base: ServiceDefinition | undefined,
 ): ServiceDefinition {
-  if (base !== undefined && !base.Tags?.includes(SCRAPE_TAG)) return target;
+  if (target.Tags?.includes(SCRAPE_TAG) || (base !== undefined && !base.Tags?.includes(SCRAPE_TAG)))
+    return target;
   return { ...target, Tags: [SCRAPE_TAG, ...(target.Tags ?? [])] };
 }

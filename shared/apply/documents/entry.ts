@@ -8,8 +8,15 @@ export interface DocumentFile {
   readonly format: 'json' | 'yaml' | 'hcl';
 }
 
-/** Decodes the entry into `input`. `service` names targets that have no `job` label; '' uses the file's name. */
-export type Entry = (input: InputBuilder, service: string) => void;
+export interface EntryDefaults {
+  /** Names targets that have no `job` label; '' uses the file's name. */
+  readonly service: string;
+  /** For services and targets without a port; 0 for none. */
+  readonly port: number;
+}
+
+/** Decodes the entry into `input`. */
+export type Entry = (input: InputBuilder, defaults: EntryDefaults) => void;
 
 /** `registry.yaml, line 12, service 3`. The label locates an entry in JSON that is all on one line. */
 export function locationOf({ name }: DocumentFile, { line }: Node, label: string): string {

@@ -35,7 +35,7 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
   const job = kept.find(([name]) => name === 'job')?.[1];
   const reported = new Set<string>();
   for (const [at, target] of (targets?.items ?? []).entries())
-    yield ({ services, warnings }, service) => {
+    yield ({ services, warnings }, { service, port }) => {
       const location = locationOf(file, target, `${label}, target ${at + 1}`);
       if (target.text === '') return warnings.push(`${location}: skipped, because it is empty`);
       const instance = instanceOf(target.text, job || service || nameOfFile(file.name));
@@ -48,7 +48,8 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
         warnings.push(
           `${location}: ${quoted(target.text)} has no valid address, so only Prometheus can use it`,
         );
-      return services.push({ location, definition: { ...instance, ...stored }, isTarget: true });
+      const Port = instance.Port || (isPlain ? port : 0);
+      return services.push({ location, definition: { ...instance, Port, ...stored }, isTarget: true });
     };
 }
 
@@ -101,7 +102,7 @@ function endpointOf(target: string): { host: string; port: number } {
 }
 
 /** The job's name, unless that is the servers' service or cannot be part of a URL path. */
-function serviceName(job: string): string {
+export function serviceName(job: string): string {
   if (job.toLowerCase() === 'consul') return `${job}-metrics`;
   return job.split('/').some((part) => /^\.{0,2}$|[\p{C}]|[^\S ]/u.test(part)) ? `job-${idPart(job)}` : job;
 }

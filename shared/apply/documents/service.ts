@@ -23,7 +23,7 @@ interface Field {
 const NANOSECOND_STEP = 10_000_000;
 
 export function serviceEntry(node: Node, label: string, file: DocumentFile): Entry {
-  return ({ services, problems }) => {
+  return ({ services, problems }, { port }) => {
     const count = problems.length;
     const report: Report = (at, message) => {
       problems.push(`${locationOf(file, at, label)}: ${message}`);
@@ -34,7 +34,9 @@ export function serviceEntry(node: Node, label: string, file: DocumentFile): Ent
     const tree = structOf(node, ServiceDefinition, '', report);
     if (problems.length > count) return;
     try {
-      const definition = fromTree<ServiceDefinition>(ServiceDefinition, tree);
+      const given = fromTree<ServiceDefinition>(ServiceDefinition, tree);
+      const hasEndpoint = given.Port || given.Ports?.length || given.SocketPath;
+      const definition = hasEndpoint || port === 0 ? given : { ...given, Port: port };
       return services.push({ location: locationOf(file, node, label), definition });
     } catch (error) {
       return report(node, messageOf(error));

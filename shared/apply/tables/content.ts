@@ -1,5 +1,6 @@
 /** Recognizes what cells hold, whatever their column is called. */
 
+import { parseIp } from '../../formats/ip.ts';
 import { halfWidth, hostAndPort, isHost, isIp } from '../../instances/address.ts';
 import { hidePasswords, isCredentialName } from '../../instances/passwords.ts';
 import { parsePort } from '../row.ts';
@@ -24,14 +25,25 @@ export function mostly(cells: readonly string[], test: (cell: string) => boolean
   return sample.filter(test).length > sample.length / 2;
 }
 
+/** `10.0.0.2` for `10.0.0.2/24`. Any other text stays as it is, including a network such as `10.0.0.0/24`. */
+export function withoutPrefixLength(cell: string): string {
+  const [, address = '', length] = /^([\da-f.:]+)\/(\d{1,3})$/i.exec(cell) ?? [];
+  const bytes = length === undefined ? undefined : parseIp(address);
+  if (bytes === undefined) return cell;
+  const hostBits = (address.includes(':') ? 128 : 32) - Number(length);
+  const value = [...bytes].reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
+  // A point-to-point link has no network address (RFC 3021).
+  return hostBits >= 0 && (hostBits < 2 || BigInt.asUintN(hostBits, value) > 0n) ? address : cell;
+}
+
 /** An IP address, with or without a port. */
 export function looksLikeIp(cell: string): boolean {
-  return isIp(hostAndPort(halfWidth(cell.trim())).host);
+  return isIp(hostAndPort(withoutPrefixLength(halfWidth(cell.trim()))).host);
 }
 
 /** Whether a cell can hardly be anything but an address: an IP address, `host:port` or a domain name. */
 export function looksLikeAddress(cell: string): boolean {
-  const { host, port } = hostAndPort(halfWidth(cell.trim()));
+  const { host, port } = hostAndPort(withoutPrefixLength(halfWidth(cell.trim())));
   if (isIp(host) || host === 'localhost') return true;
   return isHost(host) && (port !== '' || /\.[a-z]{2,}\.?$/i.test(host)) && fieldOfTitle(host) === '';
 }

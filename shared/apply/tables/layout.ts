@@ -100,7 +100,8 @@ export function hasPorts(columns: Columns, { port }: TableOptions): boolean {
   return Boolean(port) || has(columns, 'port') || addresses.some(hasPort);
 }
 
-const isAddress = (cell: string): boolean => isHost(hostAndPort(halfWidth(cell)).host) || looksLikeUrl(cell);
+const isAddress = (cell: string): boolean =>
+  isHost(hostAndPort(halfWidth(cell)).host) || looksLikeIp(cell) || looksLikeUrl(cell);
 
 const isNamedIp = ({ title, cells }: ColumnLayout): boolean =>
   suggestsIp(title) && mostly(cells, looksLikeIp);

@@ -6,7 +6,7 @@ import { hidePasswords, quoted } from '../../instances/passwords.ts';
 import { PROBE_TARGET_KEY, targetText } from '../../instances/prometheus-target.ts';
 import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
 import { cellText, FORMULA_ERROR, firstCell, type TableRow, uncalculatedCell } from './cells.ts';
-import { isSection, isTotal, looksLikeUrl } from './content.ts';
+import { isSection, isTotal, looksLikeUrl, withoutPrefixLength } from './content.ts';
 import { IGNORE, META } from './headers.ts';
 import type { ColumnLayout } from './layout.ts';
 import type { RowCheck, TableOptions } from './options.ts';
@@ -64,7 +64,8 @@ function rowOfCells(source: TableRow, columns: readonly ColumnLayout[], options:
   const url = looksLikeUrl(fields.address) ? fields.address : '';
   if (hidePasswords(url) !== url) return ', column address: the URL contains a password; remove it';
   if (url !== '') meta.unshift([PROBE_TARGET_KEY, url]);
-  const { host, port } = url === '' ? hostAndPort(fields.address) : hostAndPortOfUrl(url);
+  const { host, port } =
+    url === '' ? hostAndPort(withoutPrefixLength(fields.address)) : hostAndPortOfUrl(url);
   if (port !== '' && fields.port !== '' && parsePort(port) !== parsePort(fields.port))
     return `, column port: ${quoted(fields.port)} differs from the port in ${quoted(fields.address)}; remove one of them`;
   const row = {

@@ -181,8 +181,7 @@ function likelyAddress(columns: readonly ColumnLayout[], options: TableOptions):
     addressCandidates(spare)[0] ??
     spare.find(mixesNamesAndAddresses) ??
     spare.find(({ cells }) => mostly(cells, looksLikeHost)) ??
-    columns.find((column) => holdsHostNames(column, options)) ??
-    (has(columns, 'name') ? undefined : spare.find(({ cells }) => mostly(cells, isHost)))
+    columns.find((column) => holdsHostNames(column, options))
   );
 }
 

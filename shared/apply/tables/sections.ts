@@ -121,7 +121,11 @@ const isKeyField = (field: string): boolean => /^(name|address|host)$/.test(fiel
 const isValue = (cell: string): boolean => /^\s*\d[\d.:]*\s*$/.test(cell);
 
 const hasAddress = ({ titles, fields }: Candidate): boolean =>
-  titles.some((title, at) => fields[at] === '' && (looksLikeAddress(title) || looksLikeUrl(title)));
+  titles.some(
+    (title, at) =>
+      fields[at] === '' &&
+      (looksLikeAddress(title) || looksLikeUrl(title) || looksLikeIp(title.replace(/\s.*/s, ''))),
+  );
 
 /** The row with the most known titles before the first instance. It may be a comment: `# host, port`. */
 function knownHeader(rows: readonly TableRow[], rate: (row: TableRow) => Candidate): TableRow | undefined {

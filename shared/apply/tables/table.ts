@@ -13,7 +13,7 @@ import { type ColumnLayout, has, type Layout } from './layout.ts';
 import type { TableOptions } from './options.ts';
 import { readRow } from './read-row.ts';
 import { registeredReading } from './registered-layout.ts';
-import { layoutProblems, layoutWarnings, type SectionContext, suggestedFlags } from './remedy.ts';
+import { columnFlag, layoutProblems, layoutWarnings, type SectionContext, suggestedFlags } from './remedy.ts';
 
 const MAX_NAMED_RANGES = 10;
 
@@ -84,6 +84,11 @@ function readSection(context: SectionContext, input: InputBuilder): void {
   const keptColumns = COLUMNS.filter(
     (column) => options.keepsChecks && column.startsWith('check.') && !has(columns, column),
   );
+  const metaFlags = Object.fromEntries(
+    columns
+      .filter(({ basis }) => basis !== 'user')
+      .map((column) => [column.field, columnFlag(context, column, column.metaField)]),
+  );
   const read = new Map<TableRow, Row>();
   for (const each of section.rows) {
     const location = `${table.name}, row ${each.number}`;
@@ -91,7 +96,7 @@ function readSection(context: SectionContext, input: InputBuilder): void {
     if (typeof row === 'string') input.problems.push(location + row);
     else {
       read.set(each, row);
-      input.services.push({ location, row, needsAddress, secretKeys, keptColumns });
+      input.services.push({ location, row, needsAddress, secretKeys, keptColumns, metaFlags });
     }
   }
   const warn = (message: string, test: (row: Row, source: TableRow) => unknown): void => {

@@ -3,6 +3,7 @@
 import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
 import { emptiedServices } from '../../../../shared/apply/emptied.ts';
 import { readKeyPolicy } from '../../../../shared/apply/key-policy.ts';
+import { withKeptMaintenance } from '../../../../shared/apply/maintenance.ts';
 import {
   type Action,
   type Plan,
@@ -28,6 +29,7 @@ import { clientCommand } from '../../client-command.ts';
 import { bool, list, text } from '../../command.ts';
 import { confirm, line, problemLines, startProgress, warn } from '../../plan-prompt.ts';
 import { readInput } from './files.ts';
+import { overriddenFlags, withTags } from './instance-flags.ts';
 import { type KeyStep, planKeys, writeKeys } from './keys.ts';
 import { senderFor } from './send.ts';
 import { TABLE_FLAGS, tableOptions } from './table-flags.ts';
@@ -69,6 +71,7 @@ export const command = clientCommand({
     'allow-empty': bool('Let -prune remove all entries of the owner if the input is empty.'),
     'take-over': bool('Transfer entries that belong to another owner.'),
     'hide-values': bool('Omit the values of keys from the plan.'),
+    tag: list('Tag to add to every instance. Repeatable.'),
     ...TABLE_FLAGS,
     encoding: text(
       'Encoding of files without a byte order mark, such as gbk or windows-1252. Default: UTF-8.',
@@ -81,6 +84,7 @@ export const command = clientCommand({
       throw new Error('Specify each file or directory with -f or -tree.');
     if (!/^\w[\w.-]{0,63}$/.test(owner))
       throw new Error('Specify -owner: a name of up to 64 letters, digits, dots, dashes and underscores.');
+    if (flags.tag.includes('')) throw new Error('-tag must not be empty.');
     // By default the heap grows to four times its live size, and a syntax tree is live only while it is read.
     limitHeapGrowth();
     const { encoding, sheet, prefix, tree: trees, 'allow-empty': allowsEmpty } = flags;
@@ -116,31 +120,32 @@ export const command = clientCommand({
       validate,
     };
     const instances = input.services.length > 0 || prune ? await readOnce() : [];
-    const tentative = planServices(input.services, instances, options);
-    const services = tentative.steps.some(({ addsKey }) => addsKey)
-      ? planServices(input.services, instances, {
-          ...options,
-          keyPolicy: await readKeyPolicy(senderFor(client)),
-        })
+    const owned = instances.map(({ Definition }) => Definition).filter((each) => ownerOf(each) === owner);
+    const overridden = overriddenFlags(input, flags, owned);
+    const declared = input.services.map((each) => withTags(each, flags.tag));
+    const tentative = planServices(declared, instances, options);
+    const planned = tentative.steps.some(({ addsKey }) => addsKey)
+      ? planServices(declared, instances, { ...options, keyPolicy: await readKeyPolicy(senderFor(client)) })
       : tentative;
+    const services = withKeptMaintenance(planned, io.clock);
     const keys = await planKeys(client, input.keys, options);
     const plan: Plan = {
       steps: [...services.steps, ...keys.steps],
       unchanged: services.unchanged + keys.unchanged,
-      problems: [...input.problems, ...services.problems, ...keys.problems],
+      problems: [...input.problems, ...overridden.problems, ...services.problems, ...keys.problems],
     };
     requireValid(io, plan.problems, input.warnings);
     const skipped = input.skipped.map((each) => line(`Skipped ${each}`)).join('');
+    const missing = prune ? '' : missingLine({ instance: services.missing.length, key: keys.missing }, owner);
     io.out(
-      `${stepLines('service', services)}${stepLines('key', keys)}${skipped}Plan: ${planSummary(plan)}.\n`,
+      `${stepLines('service', services)}${stepLines('key', keys)}${skipped}${missing}Plan: ${planSummary(plan)}.\n`,
     );
-    const ownInstances = instances.filter(({ Definition }) => ownerOf(Definition) === owner).length;
     // Warnings follow the plan, where a long one cannot push them off the screen.
-    warn(io, [...input.warnings, ...services.warnings]);
+    warn(io, [...input.warnings, ...overridden.warnings, ...services.warnings]);
     warn(io, [
       ...pruneWarning(
         services.steps.filter(({ action }) => action === 'remove').length,
-        ownInstances,
+        owned.length,
         `instances of owner "${owner}"`,
       ),
       ...pruneWarning(
@@ -182,6 +187,15 @@ function requireValid(io: CliIo, problems: readonly string[], warnings: readonly
   const isRowAtFault = problems.some((problem) => /, row \d+, column [a-z]/.test(problem));
   const hint = isRowAtFault ? 'To leave a row out, add -skip-row NUMBER.\n' : '';
   throw new Error(`${problemLines(problems)}${hint}Nothing was changed.`);
+}
+
+function missingLine(counts: Readonly<Record<string, number>>, owner: string): string {
+  const parts = Object.entries(counts).flatMap(([kind, count]) =>
+    count === 0 ? [] : `${count} ${kind}${count === 1 ? '' : 's'}`,
+  );
+  return parts.length === 0
+    ? ''
+    : `Not in the input: ${parts.join(' and ')} of owner "${owner}". Add -prune to remove such entries.\n`;
 }
 
 function pruneWarning(removed: number, owned: number, what: string): string[] {

@@ -46,6 +46,8 @@ export interface KeyStep extends Step {
 export interface KeyPlan extends Plan<KeyStep> {
   /** How many keys the owner has now. Complete only with `prune`. */
   readonly owned: number;
+  /** The number of the owner's markers whose keys are not in the input. */
+  readonly missing: number;
 }
 
 export interface KeyPlanOptions extends PlanOptions {
@@ -91,11 +93,12 @@ export async function planKeys(
     if (problem === undefined) wanted.set(input.key, input);
     else problems.push(`${input.location}: ${problem}`);
   }
-  if (wanted.size === 0 && !options.prune) return { steps: [], unchanged: 0, owned: 0, problems };
+  if (wanted.size === 0 && !options.prune) return { steps: [], unchanged: 0, owned: 0, missing: 0, problems };
   const markers = await readMarkers(client, options.owner);
-  const unwanted = [...markers.values()]
+  const missing = [...markers.values()]
     .flat()
-    .filter(({ owner, key }) => options.prune && owner === options.owner && !wanted.has(key));
+    .filter(({ owner, key }) => owner === options.owner && !wanted.has(key));
+  const unwanted = options.prune ? missing : [];
   const entries = await readKeys(client, [...wanted.keys(), ...unwanted.map(({ key }) => key)]);
   const outcomes = [...wanted.values()].map((input) =>
     planKey(input, entries.get(input.key), markers.get(input.key) ?? [], options),
@@ -105,6 +108,7 @@ export async function planKeys(
   return {
     steps: [...writes, ...removals],
     unchanged: wanted.size - writes.length,
+    missing: missing.length,
     owned: [...entries.values()].filter((entry) => keyOwner(entry, markers.get(entry.Key)) === options.owner)
       .length,
     problems: [...problems, ...outcomes.filter((outcome) => typeof outcome === 'string')],

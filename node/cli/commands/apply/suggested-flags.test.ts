@@ -50,7 +50,7 @@ const list = fc.record({
   spelling: fc.option(fc.nat(29), { freq: 2 }),
   separator: fc.constantFrom(',', ';', '\t'),
   hasTotal: fc.boolean(),
-  flags: fc.subarray(['-service=x', '-other-columns=meta']),
+  flags: fc.subarray([`-service=${CELLS.name}`, '-other-columns=meta']),
 });
 
 const shellWords = (text: string): string[] =>

@@ -9,7 +9,7 @@ export const TABLE_FLAGS = {
   service: text(
     'Service name for rows without one, inventory hosts, and file_sd targets without a job label.',
   ),
-  port: text('Port for rows without one, and for inventory hosts.'),
+  port: text('Port for rows, inventory hosts, file_sd targets and services without one.'),
   column: pairs(
     'Map a column, by its title or number, to a field or to "ignore": Team=meta.team, 2=address. Repeatable.',
   ),
