@@ -14,8 +14,8 @@ export interface CliIo {
   readonly isOutTerminal?: boolean;
   /** Whether standard error is a TTY. */
   readonly isErrTerminal?: boolean;
-  /** Reads standard input to the end. */
-  readonly readStdin: () => Promise<Uint8Array>;
+  /** Reads standard input to the end, or until it has more than `maxBytes`. */
+  readonly readStdin: (maxBytes?: number) => Promise<Uint8Array>;
   /** Reads one line of standard input, or '' at its end. */
   readonly readLine?: () => Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;

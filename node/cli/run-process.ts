@@ -21,9 +21,14 @@ const io: CliIo = {
   out: (text) => void process.stdout.write(text),
   flush: () => flushed(process.stdout),
   err: (text) => void process.stderr.write(text),
-  async readStdin() {
+  async readStdin(maxBytes = Infinity) {
     const chunks: Uint8Array[] = [];
-    for await (const chunk of process.stdin) chunks.push(chunk as Uint8Array);
+    let length = 0;
+    for await (const chunk of process.stdin as AsyncIterable<Uint8Array>) {
+      chunks.push(chunk);
+      length += chunk.length;
+      if (length > maxBytes) break;
+    }
     return Buffer.concat(chunks);
   },
   async readLine() {

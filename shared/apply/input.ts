@@ -94,7 +94,10 @@ export function formatOfName(fileName: string): Format | undefined {
   return FORMATS.get(/\.(\w+)$/.exec(fileName)?.[1]?.toLowerCase() ?? '');
 }
 
-/** A service name from a file's name: `node` for `targets/node.yml`. */
+export const STDIN_NAME = '<stdin>';
+export const NEEDS_SERVICE = 'no service name; to set one, add -service NAME';
+
+/** A service name from a file's name: `node` for `targets/node.yml`. '' if it has none. */
 export function nameOfFile(fileName: string): string {
-  return idPart(fileName.replace(/^.*[/\\]|\.\w+$/g, ''));
+  return fileName === STDIN_NAME ? '' : idPart(fileName.replace(/^.*[/\\]|\.\w+$/g, ''));
 }

@@ -3,7 +3,7 @@
 import { EXPECTED_ADDRESS, isHost } from '../../instances/address.ts';
 import { isLocalAddress } from '../../instances/local-checks.ts';
 import { lineFinder, MAX_VALUES, TOO_MANY_VALUES } from '../documents/node.ts';
-import { emptyInput, type Input, LimitError, nameOfFile } from '../input.ts';
+import { emptyInput, type Input, LimitError, NEEDS_SERVICE, nameOfFile } from '../input.ts';
 import { EMPTY_ROW, formatTags, rowId } from '../row.ts';
 import type { Table, TableRow } from '../tables/cells.ts';
 import { selectedRows, type TableOptions } from '../tables/options.ts';
@@ -32,6 +32,7 @@ export function readInventory(lines: Table, options: TableOptions): Input {
   const skipped = new Set(skippedRows.flatMap((selector) => selectedRows(selector, lines)));
   for (const { number } of skipped) input.skipped.push(`${file}, line ${number}: ${SKIPPED_ON_REQUEST}`);
   const service = options.service || nameOfFile(file);
+  if (service === '') return { ...input, problems: [`${file}: ${NEEDS_SERVICE}`] };
   const ignoredPorts: string[] = [];
   for (const { name, line, address, sshPorts, groups } of inventoryHosts(
     rows.filter((row) => !skipped.has(row)),

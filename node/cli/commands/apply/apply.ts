@@ -31,6 +31,7 @@ import { confirm, line, problemLines, startProgress, warn } from '../../plan-pro
 import { readInput } from './files.ts';
 import { overriddenFlags, withTags } from './instance-flags.ts';
 import { type KeyStep, planKeys, writeKeys } from './keys.ts';
+import { excessiveRemoval, parseRemovalLimit, removalsOf, removalWarning } from './removal-limit.ts';
 import { senderFor } from './send.ts';
 import { TABLE_FLAGS, tableOptions } from './table-flags.ts';
 
@@ -60,7 +61,7 @@ export const command = clientCommand({
       $ proconsul apply -f registry/ -owner monitoring -prune -yes
       $ proconsul apply -f registry/ -owner monitoring -prune -check`,
   flags: {
-    f: list('File or directory to read. Repeatable.'),
+    f: list('File or directory to read, or - for standard input. Repeatable.'),
     tree: list('Directory whose files are stored as keys, named by their paths. Repeatable.'),
     'trim-newline': bool('With -tree, remove the final line break from files of one line.'),
     prefix: text('Folder to put all keys of the input in.'),
@@ -68,7 +69,10 @@ export const command = clientCommand({
     yes: bool('Apply the plan without asking.'),
     check: bool('Change nothing, and exit with 2 if the registry differs from the input.'),
     prune: bool('Remove entries of this owner that are not in the input.'),
-    'allow-empty': bool('Let -prune remove all entries of the owner if the input is empty.'),
+    'max-remove': text(
+      'Change nothing if -prune would remove more instances, or more keys, than this number or share: 20, 10%. Default with -yes: refuse a net loss of more than half and more than 10.',
+    ),
+    'allow-empty': bool('Let -prune accept empty input, and lift the default of -max-remove.'),
     'take-over': bool('Transfer entries that belong to another owner.'),
     'hide-values': bool('Omit the values of keys from the plan.'),
     tag: list('Tag to add to every instance. Repeatable.'),
@@ -85,6 +89,12 @@ export const command = clientCommand({
     if (!/^\w[\w.-]{0,63}$/.test(owner))
       throw new Error('Specify -owner: a name of up to 64 letters, digits, dots, dashes and underscores.');
     if (flags.tag.includes('')) throw new Error('-tag must not be empty.');
+    const limit = parseRemovalLimit(flags['max-remove']);
+    if (limit && !prune) throw new Error('-max-remove needs -prune, without which nothing is removed.');
+    if (flags.f.includes('-') && !flags.yes && !flags.check)
+      throw new Error(
+        '-f - needs -yes or -check, because the confirmation is also read from standard input.',
+      );
     // By default the heap grows to four times its live size, and a syntax tree is live only while it is read.
     limitHeapGrowth();
     const { encoding, sheet, prefix, tree: trees, 'allow-empty': allowsEmpty } = flags;
@@ -98,6 +108,7 @@ export const command = clientCommand({
       trees,
       trimsNewline: flags['trim-newline'],
       allowsEmpty,
+      readStdin: io.readStdin,
       readRegistered: async () =>
         registeredOf(
           (await readOnce()).map(({ Definition }) => Definition),
@@ -142,18 +153,15 @@ export const command = clientCommand({
     );
     // Warnings follow the plan, where a long one cannot push them off the screen.
     warn(io, [...input.warnings, ...overridden.warnings, ...services.warnings]);
-    warn(io, [
-      ...pruneWarning(
-        services.steps.filter(({ action }) => action === 'remove').length,
-        owned.length,
-        `instances of owner "${owner}"`,
-      ),
-      ...pruneWarning(
-        keys.steps.filter(({ action, change }) => action === 'remove' && change).length,
-        keys.owned,
-        `keys of owner "${owner}"`,
-      ),
-    ]);
+    // An outdated owner marker is no key.
+    const keySteps = keys.steps.filter(({ action, change }) => action !== 'remove' || change);
+    const removals = [
+      removalsOf(services.steps, owned.length, `instances of owner "${owner}"`),
+      removalsOf(keySteps, keys.owned, `keys of owner "${owner}"`),
+    ];
+    const excess = limit || (flags.yes && !allowsEmpty) ? excessiveRemoval(removals, limit) : undefined;
+    if (excess && !flags.check) throw new Error(`${excess}\nNothing was changed.`);
+    warn(io, excess ? [excess] : removals.flatMap(removalWarning));
     const emptied = emptiedServices(
       instances,
       services.steps.flatMap(({ before }) => before ?? []),
@@ -196,12 +204,6 @@ function missingLine(counts: Readonly<Record<string, number>>, owner: string): s
   return parts.length === 0
     ? ''
     : `Not in the input: ${parts.join(' and ')} of owner "${owner}". Add -prune to remove such entries.\n`;
-}
-
-function pruneWarning(removed: number, owned: number, what: string): string[] {
-  return removed > owned / 2
-    ? [`-prune removes ${removed} of the ${owned} ${what}; check that the input is complete`]
-    : [];
 }
 
 async function execute(

@@ -13,6 +13,7 @@ import {
   MAX_ENTRIES,
   MAX_INPUT_BYTES,
   mergeInputs,
+  STDIN_NAME,
   TOO_LARGE,
   TOO_MANY,
 } from '../../../../shared/apply/input.ts';
@@ -30,6 +31,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { systemText } from '../../../../shared/formats/go-errors.ts';
 import { shellWord } from '../../../../shared/formats/shell-word.ts';
 import { type DecodeOptions, decodeLoosely, decodeText } from '../../../../shared/formats/text-encoding.ts';
+import type { CliIo } from '../../../cli-runtime/io.ts';
 
 export interface InputOptions extends TableOptions {
   /** Of the files without a byte order mark. Default: UTF-8. */
@@ -43,6 +45,8 @@ export interface InputOptions extends TableOptions {
   readonly prefix?: string;
   /** Accepts a directory that has files, but none to read. */
   readonly allowsEmpty?: boolean;
+  /** Reads the path `-`. */
+  readonly readStdin?: CliIo['readStdin'];
   /** Called only if a file has rows. */
   readonly readRegistered?: () => Promise<Registered>;
 }
@@ -132,20 +136,28 @@ function unclearRows(tables: readonly Table[], { skippedRows = [] }: TableOption
 
 async function readFiles(
   paths: readonly string[],
-  { encoding = '', trees = [], trimsNewline = false, allowsEmpty = false }: InputOptions,
+  { encoding = '', trees = [], trimsNewline = false, allowsEmpty = false, readStdin }: InputOptions,
   warnings: string[],
 ): Promise<{ files: InputFile[]; keys: KeyInput[] }> {
   const decoding = decodeOptions(encoding);
-  const sources = paths.map((path) => ({
-    path,
-    names: statSync(path).isDirectory() ? inputFilesIn(path, allowsEmpty, warnings) : [path],
-  }));
+  const sources = paths
+    .filter((path) => path !== '-')
+    .map((path) => ({
+      path,
+      names: statSync(path).isDirectory() ? inputFilesIn(path, allowsEmpty, warnings) : [path],
+    }));
   const leaves = trees.flatMap((root) => filesIn(root).map((path) => ({ root, path })));
   for (const tree of trees)
     if (!leaves.some(({ root }) => root === tree)) warnings.push(`${tree}: the directory has no files`);
   let remainingBytes = leaves.reduce((rest, { path }) => rest - statSync(path).size, MAX_INPUT_BYTES);
   if (remainingBytes < 0) throw new Error(`${trees.join(', ')}: ${TOO_LARGE}`);
   const files = new Map<string, InputFile>();
+  if (readStdin && paths.includes('-')) {
+    const bytes = await readStdin(remainingBytes);
+    remainingBytes -= bytes.length;
+    if (remainingBytes < 0) throw new Error(`${STDIN_NAME}: ${TOO_LARGE}`);
+    files.set('-', { name: STDIN_NAME, bytes, text: () => decodeText(bytes, STDIN_NAME, decoding) });
+  }
   const skipped = new Set<string>();
   for (const name of sources.flatMap(({ names }) => names)) {
     // The read itself is bounded, because a pipe has no size.

@@ -177,3 +177,28 @@ test('one word does not outweigh a column of addresses', async () => {
     [1, 2, 3].map((n) => `p-10.0.0.${n}`),
   );
 });
+
+describe('-f -', () => {
+  const pipe = (content, flags) => runApply(content, flags, { name: '-' });
+
+  test.each(['IP\n10.0.0.1', '[{"targets": ["10.0.0.1"]}]', '[all]\n10.0.0.1'])(
+    'reads %j, and has no file name to call the service by',
+    async (content) => {
+      const { instances } = await pipe(content, '-service node -port 9100 -yes -f -');
+      expect(instances).toMatchObject([{ Definition: { Name: 'node', Address: '10.0.0.1', Port: 9100 } }]);
+      expect(await pipe(content, '-yes')).toMatchObject({
+        code: 1,
+        err: expect.stringContaining('-service'),
+      });
+    },
+  );
+
+  test.each([
+    ['a prompt', () => 'service: {name: a}', '', '-yes or -check'],
+    ['pruning by empty input', () => '', '-prune -yes', '-allow-empty'],
+    ['an error page', () => '<html>\n<body>Bad Gateway</body>\n</html>', '-service=a -prune -yes', 'Nothing'],
+    ['oversized input', () => ' '.repeat(2 ** 24 + 1), '-yes', '16 MiB'],
+  ])('refuses %s', async (_, content, flags, text) => {
+    expect(await pipe(content(), flags)).toMatchObject({ code: 1, err: expect.stringContaining(text) });
+  });
+});
