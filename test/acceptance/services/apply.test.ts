@@ -443,3 +443,18 @@ ${probe}      - { target_label: via, replacement: file }
     }
   },
 );
+
+test.each(['gateway', 'agent'])('a renamed row keeps its maintenance, through the %s', async (owner) => {
+  const address = (owner === 'gateway' ? site.gateway : site.servers[1]).url;
+  const rename = (name: string) =>
+    apply(file('renamed.csv', `name,address,port\n${name},127.0.0.1,7`), owner, '-yes -prune', { address });
+  const [before, after] = [`old-${owner}`, `new-${owner}`];
+  expect(await rename(before)).toEqual(success('Applied 1'));
+  await call(`agent/service/maintenance/${before}-127.0.0.1-7?enable=true&reason=disk&for=1h`, {});
+  const { MaintenanceEnd } = await site.instance(`${before}-127.0.0.1-7`);
+  expect(await rename(after)).toEqual(success('Applied 2'));
+  const successor = await site.instance(`${after}-127.0.0.1-7`);
+  expect(successor.Maintenance).toBe('disk');
+  expect(Math.abs(Date.parse(successor.MaintenanceEnd) - Date.parse(MaintenanceEnd))).toBeLessThan(600_000);
+  expect(await site.instance(`${before}-127.0.0.1-7`)).toBeUndefined();
+});
