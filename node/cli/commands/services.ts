@@ -1,25 +1,17 @@
 /** `services`: registrations with the local agent. */
 
 import { withErrorPrefix } from '../../../shared/errors.ts';
-import { withoutComments } from '../../../shared/formats/json-file.ts';
 import type { ServiceAddress } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
-import { readTextFile } from '../../../shared/node/text-file.ts';
 import { printableLine } from '../../cli-runtime/table.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
 import { type Call, type CommandGroup, int, list, pairs, text } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
+import type { Registration } from './service-files.ts';
 import { reclaim } from './services-reclaim.ts';
 import { update } from './services-update.ts';
-
-interface Registration {
-  readonly id: string;
-  readonly name: string;
-  /** The request body. */
-  readonly json: string;
-}
 
 const REGISTER_FLAGS = {
   address: text("Address of the service. Default: the node's address."),
@@ -112,38 +104,11 @@ export const command: CommandGroup = {
   commands: { deregister, export: exportService, reclaim, register, update },
 };
 
-/**
- * Every service of the files, in order. Other keys of the files are ignored.
- * @throws ConfigError, ShapeError
- */
 async function servicesFromFiles(paths: readonly string[]): Promise<Registration[]> {
   if (paths.length === 0) return [];
-  // These take longer to load than a registration from flags takes to run.
-  const { readConfigPath } = await import('../../config/load.ts');
-  const { SETTINGS } = await import('../../config/settings.ts');
-  const { fromTree } = await import('../../../shared/model/read-tree.ts');
-  return paths.flatMap(
-    (path) =>
-      requestBodyIn(path) ??
-      readConfigPath(path, undefined, []).flatMap(({ tree }) =>
-        fromTree(SETTINGS.fields.services, tree.services).map(registrationOf),
-      ),
-  );
-}
-
-/** Reads a file in the format of the HTTP API, which unlike a configuration file has a top-level `Name`. The agent validates it. */
-function requestBodyIn(path: string): Registration | undefined {
-  try {
-    const json = /\.json$/i.test(path) ? withoutComments(readTextFile(path)) : '{}';
-    const fields = new Map(
-      Object.entries(JSON.parse(json)).map(([key, value]) => [key.toLowerCase(), value]),
-    );
-    const name = fields.get('name');
-    return typeof name === 'string' ? { id: String(fields.get('id') || name), name, json } : undefined;
-  } catch {
-    // The reader of configuration files reports the problem, with its position.
-    return undefined;
-  }
+  // The reader takes longer to load than a registration from flags takes to run.
+  const { readServiceFiles } = await import('./service-files.ts');
+  return readServiceFiles(paths, registrationOf);
 }
 
 function registrationOf(service: ServiceDefinition): Registration {
