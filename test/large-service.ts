@@ -3,9 +3,8 @@
 import dgram from 'node:dgram';
 import { once } from 'node:events';
 import { inParallel } from '../shared/async/in-parallel.ts';
-import { type DnsMessage, decodeMessage } from '../shared/dns/message.ts';
+import { type DnsMessage, decodeMessage, encodeQuery } from '../shared/dns/message.ts';
 import { nameFromText } from '../shared/dns/name.ts';
-import { encodeQuery } from '../shared/dns/query.ts';
 
 export const SERVICE = 'node-exporter';
 /** Every instance has this tag, and every other one `EVEN_TAG`. */

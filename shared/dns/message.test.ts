@@ -2,11 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../testing/simulated-env.ts';
 import { bytesOfHex, hexOf } from './addresses.ts';
 import { DEFAULT_DNS_CONFIG } from './config.ts';
-import { DnsFormatError, decodeMessage, type ResourceRecord } from './message.ts';
+import { DnsFormatError, decodeMessage, encodeQuery, type ResourceRecord } from './message.ts';
 import { MessageWriter, smallestSize, uncompressedSize } from './message-writer.ts';
 import { type Name, nameFromPresentation, nameFromText, presentName } from './name.ts';
 import { presentData } from './presentation.ts';
-import { encodeQuery } from './query.ts';
 import {
   addressRecord,
   cnameRecord,

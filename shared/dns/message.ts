@@ -1,8 +1,17 @@
-/** DNS message types and a bounds-checked decoder (RFC 1035 §4). */
+/** DNS message types, a bounds-checked decoder and the encoder of queries (RFC 1035 §4). */
 
-import { type EdnsOptions, readEdns } from './edns.ts';
+import { type ClientSubnet, type EdnsOptions, encodeOpt, readEdns } from './edns.ts';
 import { type Name, nameFromWire } from './name.ts';
-import { TYPE_CNAME, TYPE_MX, TYPE_NS, TYPE_OPT, TYPE_PTR, TYPE_SOA, TYPE_SRV } from './record-types.ts';
+import {
+  CLASS_IN,
+  TYPE_CNAME,
+  TYPE_MX,
+  TYPE_NS,
+  TYPE_OPT,
+  TYPE_PTR,
+  TYPE_SOA,
+  TYPE_SRV,
+} from './record-types.ts';
 
 export const HEADER_BYTES = 12;
 export const MAX_MESSAGE_BYTES = 65535;
@@ -234,4 +243,46 @@ function ednsOf(opt: ResourceRecord): EdnsOptions {
   const edns = readEdns(opt.recordClass, opt.ttl, rdata);
   if (edns === undefined) throw new DnsFormatError('bad option in OPT');
   return edns;
+}
+
+export interface DnsQuery {
+  /** 0–65535. */
+  readonly id: number;
+  readonly name: Name;
+  readonly type: number;
+  /** Default: IN. */
+  readonly questionClass?: number;
+  /** The RD flag. Default: true. */
+  readonly wantsRecursion?: boolean;
+  /** The CD flag. */
+  readonly isCheckingDisabled?: boolean;
+  /** Default: 0. */
+  readonly opcode?: number;
+  readonly edns?: {
+    readonly udpSize: number;
+    readonly isDnssecOk?: boolean;
+    readonly subnet?: ClientSubnet;
+  };
+}
+
+export function encodeQuery(query: DnsQuery): Uint8Array {
+  const { name, edns } = query;
+  const opt =
+    edns === undefined ? new Uint8Array(0) : encodeOpt(edns.udpSize, edns.isDnssecOk ?? false, edns.subnet);
+  const questionEnd = HEADER_BYTES + name.wire.length + 4;
+  const bytes = new Uint8Array(questionEnd + opt.length);
+  const view = new DataView(bytes.buffer);
+  const flags =
+    ((query.opcode ?? 0) << 11) |
+    ((query.wantsRecursion ?? true) ? FLAG_RD : 0) |
+    (query.isCheckingDisabled ? FLAG_CD : 0);
+  view.setUint16(0, query.id);
+  view.setUint16(2, flags);
+  view.setUint16(4, 1);
+  view.setUint16(10, edns === undefined ? 0 : 1);
+  bytes.set(name.wire, HEADER_BYTES);
+  view.setUint16(questionEnd - 4, query.type);
+  view.setUint16(questionEnd - 2, query.questionClass ?? CLASS_IN);
+  bytes.set(opt, questionEnd);
+  return bytes;
 }

@@ -6,13 +6,13 @@ import type { DnsConfig } from './config.ts';
 import {
   type DnsMessage,
   decodeMessage,
+  encodeQuery,
   FLAG_QR,
   FLAG_TC,
   HEADER_BYTES,
   type ResourceRecord,
 } from './message.ts';
 import type { Name } from './name.ts';
-import { encodeQuery } from './query.ts';
 import { RCODE_NOERROR, RCODE_NXDOMAIN, TYPE_A, TYPE_AAAA } from './record-types.ts';
 
 /** Sends one query to one upstream server. Implementations limit the number of concurrent queries. */

@@ -1,8 +1,8 @@
 /** Generates valid and corrupted DNS queries for UDP, TCP and HTTPS. */
 
 import { createSocket } from 'node:dgram';
+import { encodeQuery } from '../../shared/dns/message.ts';
 import { nameFromLabels } from '../../shared/dns/name.ts';
-import { encodeQuery } from '../../shared/dns/query.ts';
 import type { Dice } from './dice.ts';
 import { sendTcp } from './http-inputs.ts';
 import type { Input } from './input.ts';

@@ -3,6 +3,7 @@
 import { type ClientSubnet, clientSubnet } from '../../../shared/dns/edns.ts';
 import {
   type DnsMessage,
+  encodeQuery,
   FLAG_AD,
   FLAG_CD,
   FLAG_RA,
@@ -12,7 +13,6 @@ import {
 } from '../../../shared/dns/message.ts';
 import { type Name, nameFromPresentation, presentName } from '../../../shared/dns/name.ts';
 import { presentData } from '../../../shared/dns/presentation.ts';
-import { encodeQuery } from '../../../shared/dns/query.ts';
 import { parseRecordType, TYPE_A } from '../../../shared/dns/record-types.ts';
 import { formatIp, parseIp } from '../../../shared/formats/ip.ts';
 import { DohError } from './doh-error.ts';

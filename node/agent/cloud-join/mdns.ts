@@ -1,9 +1,8 @@
 /** mDNS provider: discovers a service's responders on the local network (RFC 6762). */
 
 import { createSocket } from 'node:dgram';
-import { decodeMessage, type ResourceRecord } from '../../../shared/dns/message.ts';
+import { decodeMessage, encodeQuery, type ResourceRecord } from '../../../shared/dns/message.ts';
 import { type Name, nameFromText } from '../../../shared/dns/name.ts';
-import { encodeQuery } from '../../../shared/dns/query.ts';
 import { CLASS_IN, TYPE_A, TYPE_AAAA, TYPE_PTR } from '../../../shared/dns/record-types.ts';
 import { parseDurationMs } from '../../../shared/formats/durations.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';

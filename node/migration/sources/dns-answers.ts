@@ -3,10 +3,9 @@
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { inParallel } from '../../../shared/async/in-parallel.ts';
-import { decodeMessage } from '../../../shared/dns/message.ts';
+import { decodeMessage, encodeQuery } from '../../../shared/dns/message.ts';
 import { nameFromText } from '../../../shared/dns/name.ts';
 import { presentData } from '../../../shared/dns/presentation.ts';
-import { encodeQuery } from '../../../shared/dns/query.ts';
 import { recordTypeName, TYPE_A, TYPE_AAAA, TYPE_SRV } from '../../../shared/dns/record-types.ts';
 import { realEnv } from '../../../shared/env.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
