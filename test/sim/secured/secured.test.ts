@@ -53,7 +53,7 @@ test('generated histories match the model', () =>
   checkHistories({ seed: 1, numRuns: 3, endOnFailure: true }));
 
 describe('a gateway that does not know an ID', () => {
-  scenario('registers it without asking who has it', async ({ a, cluster, register }) => {
+  scenario('registers and updates it without asking who has it', async ({ a, cluster, put, register }) => {
     const spies = SERVERS.flatMap((node) =>
       ['read', 'readJson'].map((name) => vi.spyOn(cluster.agent(node).server, name)),
     );
@@ -62,6 +62,8 @@ describe('a gateway that does not know an ID', () => {
     expect(await register(PAY, a)).toBe(200);
     expect(lookups()).toHaveLength(0);
     expect(await register(PAY, a)).toBe(200);
+    expect(lookups()).toHaveLength(0);
+    expect(await put('agent/service/deregister/p1', a)).toBe(200);
     expect(lookups()).toHaveLength(1);
   });
 
