@@ -30,7 +30,7 @@ import { type Dispatch, type Layer, type PoolRequest, withoutWait } from '../ups
 import { CATALOG_DUMP_PATH, coalescingKey, isOwnRead, withoutOwnMark } from './cache-key.ts';
 import { indexOf } from './follow.ts';
 
-/** What the health metrics read of a node in the catalog dump. */
+/** The fields of a node in the catalog dump that the health metrics use. */
 export interface NodeHealth extends Pick<NodeInfo, 'Node'> {
   readonly PeerName?: string | undefined;
   readonly Services: readonly Pick<NodeInfo['Services'][number], 'ID' | 'Service' | 'Tags' | 'Meta'>[];

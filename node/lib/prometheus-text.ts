@@ -26,7 +26,7 @@ interface Rendered {
   readonly name: string;
   readonly head: string;
   readonly lines: string;
-  /** What the lines were made from. */
+  /** The source of the lines. */
   readonly state: readonly number[];
 }
 

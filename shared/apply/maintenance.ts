@@ -10,7 +10,7 @@ import type { InputPlan, ServiceStep } from './plan.ts';
 import { deregister, type RegisteredInstance, readInstances, type Send, setMaintenance } from './registry.ts';
 import { shownId } from './scrape-target.ts';
 
-/** What identifies an instance across an edit, strongest first. '' is no evidence. */
+/** The keys that identify an instance across an edit, strongest first. '' is no evidence. */
 const IDENTITIES: readonly ((definition: ServiceDefinition) => string)[] = [
   ({ Address, Port = 0, Meta }) => (Address ? JSON.stringify([Address, Port, Meta?.[PROBE_TARGET_KEY]]) : ''),
   ({ Name, Address }) => (Address ? JSON.stringify([Name, Address]) : ''),

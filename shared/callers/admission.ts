@@ -68,7 +68,7 @@ export interface Arrival {
 /** Watchers with equal keys will share one wait. Called only for a watcher that is queued. */
 export type WaitKey = () => string | undefined;
 
-/** What the requests of one process have in common. */
+/** The state that the requests of one process share. */
 export interface Shared {
   readonly clock: Clock;
   readonly scheduler: Scheduler;

@@ -4,7 +4,7 @@ import { isSameData } from '../collections/same-data.ts';
 import type { HealthCheck, InstanceName, Node, Service } from '../model/catalog.ts';
 import type { StateCheck } from '../model/instance-state.ts';
 
-/** What DNS, Prometheus discovery and the health metrics read of a `HealthEntry`. */
+/** The fields of a `HealthEntry` that DNS, Prometheus discovery and the health metrics use. */
 export interface InstanceSummary {
   readonly Node: NodeSummary;
   readonly Service: ServiceSummary;

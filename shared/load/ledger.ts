@@ -6,7 +6,7 @@ export const MEMORY_EXHAUSTED = 'Too much memory is in use for requests, try aga
 
 /** The objects that a waiting request needs besides its text. */
 const REQUEST_BYTES = 3072;
-/** What a blocking query needs further, while a server holds it or a gateway has sent it upstream. */
+/** The additional memory of a blocking query while a server holds it or a gateway has sent it upstream. */
 const WAIT_BYTES = 4352;
 /** The same at a gateway without middleware, whose Hono context and promises end before the wait. */
 export const DETACHED_WAIT_BYTES = 2304;

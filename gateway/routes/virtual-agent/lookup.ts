@@ -47,7 +47,7 @@ export interface LeftCopy {
   readonly instance: Instance;
 }
 
-/** What an agent had when it left, and would bring back. */
+/** The registrations of an agent that has left, which it would restore on its return. */
 export interface Departed extends LeftCopy {
   /** Another instance has had the ID since. */
   readonly isShared: boolean;

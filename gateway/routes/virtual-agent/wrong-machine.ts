@@ -14,7 +14,7 @@ import { holdersOf, instanceOf, type Location } from './lookup.ts';
 import { agentUnavailable } from './messages.ts';
 import { checkOutline, partsOf } from './registration-body.ts';
 
-/** What a request says about one instance. An added check says nothing about the address. */
+/** One instance as a request describes it. An added check has no address. */
 interface Part {
   readonly id: string;
   readonly Address?: string;

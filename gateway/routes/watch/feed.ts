@@ -49,7 +49,7 @@ export class Feed {
   readonly listeners = new Set<() => void>();
   readonly close: () => void;
   readonly #clock: Clock;
-  /** What a large topic has charged to the memory limit. */
+  /** The bytes that a large topic has charged to the memory limit. */
   #chargedBytes = 0;
 
   constructor(topic: Topic, headers: HeaderList, options: FeedOptions) {

@@ -6,7 +6,7 @@ import { Difference } from './difference.tsx';
 /** One field of the edited object, as text. '' is an unset field. */
 export interface ConflictField {
   readonly name: string;
-  /** What the form showed. */
+  /** The value that the form showed. */
   readonly base: string;
   readonly theirs: string;
   readonly mine: string;

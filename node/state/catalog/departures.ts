@@ -28,7 +28,7 @@ export function departureAt(tables: Tables, node: string, item: string): Departu
   return departuresOf(tables, item).find(({ Node }) => nameKey(Node) === nameKey(node));
 }
 
-/** What the node's agent has of its own. Call it before the node is removed, and `recordDepartures` afterwards. */
+/** The node's agent-local registrations. Call it before the node is removed, and `recordDepartures` afterwards. */
 export function departuresFrom(tables: Tables, nodeKey: string): Departures {
   const { ID: nodeId = '', Node = '' } = tables.nodes.get(nodeKey)?.node ?? {};
   const found: Departures[number][] = [];
