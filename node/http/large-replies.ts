@@ -36,11 +36,11 @@ export function withinMemory(
   const owner = body instanceof ChunkedBody ? body.retained : body;
   const gzipBytes = isChunked && acceptsGzip(request.header('accept-encoding')) ? GZIP_BYTES : 0;
   const ownBytes = owner instanceof Uint8Array ? owner.length : owner.bytes + gzipBytes;
-  const bytes = ledger.isShared(owner) ? 0 : ownBytes;
+  const bytes = ownBytes - ledger.sharedBytes(owner);
   // A gateway's connection has its own bound, and the gateway lets its clients take turns.
   if (bytes > 0 && request.mayWait && !request.isFromGateway && !admitsResponse(bytes)) {
     discardBody(body);
-    return inTurn(request, readAgain, bytes);
+    return inTurn(request, readAgain, ownBytes);
   }
   request.admission?.holdResponse();
   request.onClose(body instanceof Uint8Array ? holdBody(body) : ledger.share('response', owner, ownBytes));

@@ -3,6 +3,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { encodedSize } from '../../shared/collections/value-size.ts';
 import { renderJson } from '../../shared/formats/json.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import { renderInParts } from '../lib/json-parts.ts';
 
 export type JsonBody = Uint8Array | ChunkedBody;
@@ -20,10 +21,10 @@ export class ChunkedBody {
   /** Cancels the rest of the body. Set only if it has a single reader. */
   readonly leave: (() => void) | undefined;
   /**
-   * An estimate of the memory that the readers keep alive together. Only that of the first chunk is maintained. Unlike the
-   * chunk, it can be held without retaining the body.
+   * An estimate of the memory that the readers keep alive together, and the body's key in the ledger. Unlike a chunk, it can be
+   * held without retaining the body.
    */
-  readonly retained: { bytes: number };
+  retained: { bytes: number };
   /** What a slow reader is expected to retain once the body is shared. */
   expectedBytes = 0;
   /** Starts another rendering of the same bytes. */
@@ -72,6 +73,12 @@ export class ChunkedBody {
     if (this.renderAgain === undefined) return next;
     next.renderAgain = this.renderAgain;
     next.#offset = this.#offset + this.bytes.length;
+    next.retained = this.retained;
+    // The expected length may be far too low, and readers of a compressed stream are never left behind.
+    if (readers > 1) {
+      this.retained.bytes = Math.max(this.retained.bytes, next.#offset + bytes.length);
+      ledger.growShared(this.retained, this.retained.bytes);
+    }
     const start = this.#segmentStart;
     const isSameSegment = next.#offset - (start === undefined ? 0 : start.#offset) <= SEGMENT_BYTES;
     next.#segmentStart = isSameSegment ? start : next;

@@ -4,6 +4,7 @@
  */
 
 import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
 import { surveyMsgpack } from '../lib/msgpack-survey.ts';
 import { createPackr } from '../lib/packr.ts';
@@ -164,7 +165,11 @@ export function sendReply(stream: Stream, reply: RpcReply): void {
     if (body instanceof Uint8Array) stream.send(200, head, body);
     else {
       stream.send(200, head, '', false);
-      stream.writeAll(chunksOf(body)).catch(() => stream.cancel());
+      const release = ledger.share('response', body.retained, body.retained.bytes);
+      void stream
+        .writeAll(chunksOf(body))
+        .catch(() => stream.cancel())
+        .finally(release);
     }
   }
   // Forwarding servers relay the value, so it stays msgpack.

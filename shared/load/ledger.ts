@@ -127,7 +127,7 @@ export class Ledger {
   share(account: Account, key: unknown, bytes: number): () => void {
     const shared = this.#shared.get(key) ?? { holders: 0, charge: this.charge(account) };
     if (shared.holders++ === 0) this.#shared.set(key, shared);
-    shared.charge.resize(Math.max(bytes, shared.charge.bytes));
+    this.growShared(key, bytes);
     return () => {
       if (--shared.holders > 0) return;
       this.#shared.delete(key);
@@ -135,8 +135,15 @@ export class Ledger {
     };
   }
 
-  isShared(key: unknown): boolean {
-    return this.#shared.has(key);
+  /** Raises what is counted for a key to `bytes`, if it has a holder. */
+  growShared(key: unknown, bytes: number): void {
+    const charge = this.#shared.get(key)?.charge;
+    charge?.resize(Math.max(bytes, charge.bytes));
+  }
+
+  /** 0 if the key has no holder. */
+  sharedBytes(key: unknown): number {
+    return this.#shared.get(key)?.charge.bytes ?? 0;
   }
 
   fits(bytes: number, level: number): boolean {

@@ -42,7 +42,7 @@ export function holdBody(body: Uint8Array): () => void {
   const release = ledger.share('response', body, body.length);
   return () => {
     release();
-    if (sending.get(body.length) === body && !ledger.isShared(body)) sending.delete(body.length);
+    if (sending.get(body.length) === body && ledger.sharedBytes(body) === 0) sending.delete(body.length);
   };
 }
 
