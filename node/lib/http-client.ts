@@ -116,7 +116,7 @@ export async function fetchJson(url: string, options: OutboundRequest = {}): Pro
   }
 }
 
-function basicAuthorization({ username, password }: URL): Record<string, string> {
+export function basicAuthorization({ username, password }: URL): Record<string, string> {
   if (username === '') return {};
   return {
     authorization: `Basic ${Buffer.from(decodeURIComponent(`${username}:${password}`)).toString('base64')}`,

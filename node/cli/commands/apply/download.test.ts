@@ -138,6 +138,15 @@ test('a plain list needs a header, an address or a registered host', async () =>
   }
 });
 
+test("a response that repeats the header of the URL's password is refused", async () => {
+  const { address } = await serve({
+    'GET /hosts': ({ headers }) => ({ body: `address\n10.0.0.1\nrejected ${headers.authorization}` }),
+  });
+  const run = await apply(`http://me:example-pw@${address}/hosts`, ['-service=db']);
+  expect(run).toMatchObject(refusal('repeats the credentials'));
+  expect(run.out + run.err).not.toContain(btoa('me:example-pw'));
+});
+
 const LONG = 'SECRET0123456789'.repeat(8);
 test.each([
   ['a cookie', '', `Cookie: a=b; sessionid=${LONG}`],

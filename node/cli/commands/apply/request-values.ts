@@ -1,6 +1,7 @@
 /** Finds the values of a source's request in its response, because messages and plans quote the input. */
 
 import { isCredentialName } from '../../../../shared/instances/passwords.ts';
+import { basicAuthorization } from '../../../lib/http-client.ts';
 
 /** A shorter value could be part of an inventory by chance. */
 const MIN_CREDENTIAL_LENGTH = 12;
@@ -21,7 +22,7 @@ export function repeatedValues(
 ): RepeatedValue[] {
   const encoded = `password=${url.password}&${url.search.slice(1)}`;
   const sent = [
-    ...Object.entries(headers),
+    ...Object.entries({ ...basicAuthorization(url), ...headers }),
     ...new URLSearchParams(encoded),
     ...new URLSearchParams(encoded.replace(/[%+]/g, encodeURIComponent)),
   ];
