@@ -40,8 +40,11 @@ export function withKeptMaintenance(
     instances.flatMap((each) => (each.Maintenance && !displaced.has(each) ? hostKeysOf(each) : [])),
   );
   const copied = [...displaced].filter((each) => hostKeysOf(each).some((key) => copies.has(key)));
-  const succeeded = new Set(predecessors.values());
-  const replaced = new Set([...succeeded, ...copied]);
+  const replaced = new Set([...predecessors.values(), ...copied]);
+  // A guard has overwritten the host that had its ID, and so the record of that host's maintenance.
+  const succeeded = new Set(
+    [...predecessors].flatMap(([{ before }, old]) => (before && hasGuard(before.Definition) ? [] : old)),
+  );
   const warnings = [...plan.warnings];
   const steps = plan.steps.map((step): ServiceStep => {
     const [old, { action, name, before, after }] = [predecessors.get(step), step];

@@ -191,6 +191,18 @@ describe('maintenance', () => {
     ]);
   });
 
+  test('ends with a warning in the run after one that failed in the middle of a swap', async () => {
+    const rows = `${HEADER}db,10.0.0.1,80,b\ndb,10.0.0.2,80,a`;
+    const { instances } = await runApply(rows, '-yes', {
+      instances: await registered('db,10.0.0.1,80,a\ndb,10.0.0.2,80,b', 'disk', 'fan'),
+      routes: { 'PUT /v1/agent/service/maintenance/*': { status: 403 } },
+    });
+    // Only the first registration took effect, so no instance names the host a.
+    const [, second] = await registered('db,10.0.0.1,80,a\ndb,10.0.0.2,80,b', 'disk', 'fan');
+    const { err } = await runApply(rows, '-yes', { instances: [instances[0], second] });
+    expect(err).toContain('check the maintenance of both hosts');
+  });
+
   test("replaces the former host's, which enabling it alone would keep", async () => {
     const instances = await registered('db,10.0.0.1,80,a\ndb,10.0.0.2,80,b', 'disk', 'fan');
     const result = await runApply(`${HEADER}db,10.0.0.1,80,b\ndb,10.0.0.2,80,a`, '-yes', { instances });
