@@ -1,11 +1,13 @@
 /** Recognizes files of `[section]` and `name=value` lines, which must not be read as tables. */
 
 import { isSection, looksLikeAddress, looksLikeUrl } from '../tables/content.ts';
+import { looksLikeYamlInventory } from './yaml-inventory.ts';
 
 /** `settings` is `env` or `properties`, but nothing says which. `ini` has settings in sections. */
 export type LineFormat = 'inventory' | 'ini' | 'env' | 'properties' | 'settings';
 
 const SAMPLE_LENGTH = 100_000;
+const COMMENT = /^[#;!]/;
 const ASSIGNMENT = /^(export\s+)?[\p{L}\p{N}_.[\]/-]+\s*=/u;
 /** A host, and the name of its first variable. */
 const HOST = /^([^\s,;|=]+)(?:\s+(\w+)=|\s+#|$)/;
@@ -17,11 +19,7 @@ export function settingsFormatOfName(fileName: string): 'env' | 'properties' | u
 
 /** @returns undefined for a table or a plain list of hosts */
 export function lineFormatOf(text: string, fileName: string): LineFormat | undefined {
-  const lines = text
-    .slice(0, SAMPLE_LENGTH)
-    .split(/[\r\n]/)
-    .map((line) => line.trim())
-    .filter((line) => !/^([#;!]|sep=.?$|$)/.test(line));
+  const lines = firstLines(text).filter((line) => !COMMENT.test(line) && !/^(sep=.?)?$/.test(line));
   const [first = ''] = lines;
   const entries = lines.filter((line) => !isSection(line));
   const hasSections = entries.length < lines.length;
@@ -41,6 +39,24 @@ export function lineFormatOf(text: string, fileName: string): LineFormat | undef
     ([, host = '', variable]) => variable && (/\.ini$/i.test(fileName) || !looksLikeAddress(host)),
   );
   return hasVariables && hosts.length === entries.length ? 'inventory' : undefined;
+}
+
+/** Whether nothing but `=` suggests a format, as in the error texts `error=denied` and `Unauthorized code=401`. */
+export function mayBeStatusText(text: string, fileName: string): boolean {
+  if (settingsFormatOfName(fileName) || looksLikeYamlInventory(text)) return false;
+  const isEvidence = (line: string): boolean =>
+    COMMENT.test(line) ||
+    isSection(line) ||
+    hasAnsibleSyntax(line) ||
+    /\w[.:]\w/.test(HOST.exec(line)?.[1] ?? '');
+  return lineFormatOf(text, fileName) !== undefined && !firstLines(text).some(isEvidence);
+}
+
+function firstLines(text: string): string[] {
+  return text
+    .slice(0, SAMPLE_LENGTH)
+    .split(/[\r\n]/)
+    .map((line) => line.trim());
 }
 
 /** A table's row such as `env=prod,10.0.0.1`, but not `hosts = a.example, b.example`. */

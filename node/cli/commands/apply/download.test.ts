@@ -93,7 +93,12 @@ test.each([
     'error\ntimeout',
     'error:500',
   ].map((body) => [`the text ${JSON.stringify(body)}`, { body }, 'add the header row "address"']),
-  ...['Unauthorized code=401', 'error=denied'].map((body) => [body, { body }, 'may be an error message']),
+  ...[
+    'Unauthorized code=401',
+    'Unauthorized code=401 v=1.2',
+    'error=denied',
+    'status=error\nmessage=denied',
+  ].map((body) => [JSON.stringify(body), { body }, 'may be an error message']),
   ...Object.entries({
     'X-Next-Page': '2',
     'X-Total-Pages': '2',
@@ -136,6 +141,21 @@ test('a plain list needs a header, an address or a registered host', async () =>
     const run = await runApply('[]', `-f=${url}/hosts -service=a -yes`, { instances, name: 'a.json' });
     expect(run.code, run.err).toBe(0);
   }
+});
+
+test.each([
+  ['hosts', '{"all":{"hosts":{"web1":{},"web2":{}}}}'],
+  ['hosts', 'all:\n  hosts:\n    web1:\n'],
+  ['hosts', '[web]\r\nweb1\r\n'],
+  ['hosts', 'web1 ansible_host=10.0.0.1'],
+  ['hosts', '# Hosts\nweb1 rack=4'],
+  ['hosts.ini', 'web1.dc1 rack=4'],
+  ['settings', '# Settings\nERROR=denied'],
+  ['app.env', 'ERROR=denied'],
+])('%s with the content %j is no error message', async (path, body) => {
+  const { url } = await serve({ 'GET /*': { body } });
+  const run = await apply(`${url}/${path}`, body.includes('web1') ? ['-service=db'] : []);
+  expect(run.out, run.err).toMatch(/^\+ .*(web1|ERROR)/m);
 });
 
 test("a response that repeats the header of the URL's password is refused", async () => {

@@ -18,7 +18,7 @@ import {
   TOO_LARGE,
   TOO_MANY,
 } from '../../../../shared/apply/input.ts';
-import { settingsFormatOfName } from '../../../../shared/apply/lines/format.ts';
+import { mayBeStatusText } from '../../../../shared/apply/lines/format.ts';
 import { type InputFile, parseFiles } from '../../../../shared/apply/readers.ts';
 import type { Registered } from '../../../../shared/apply/registered.ts';
 import type { Table } from '../../../../shared/apply/tables/cells.ts';
@@ -109,8 +109,8 @@ export async function readInput(paths: readonly string[], options: InputOptions 
       return { ...emptyInput(), problems: [`${source.name}: ${PAGED}`] };
     if (source && table && mayBeMessage(table, options, registered))
       return { ...emptyInput(), problems: [`${source.name}: ${MESSAGE_PROBLEM}`] };
-    if (source && (inventory || isSettings) && mayBeStatusLine(source))
-      return { ...emptyInput(), problems: [`${source.name}: ${STATUS_LINE_PROBLEM}`] };
+    if (source && (inventory || isSettings) && mayBeStatusText(decodeLoosely(source.bytes), source.name))
+      return { ...emptyInput(), problems: [`${source.name}: ${STATUS_PROBLEM}`] };
     if (table === undefined || table.sheets.length < 2 || sheet !== '')
       return read({ ...options, registered });
     const choices = table.sheets.map((name) => `-sheet ${shellWord(name)}`).join(' or ');
@@ -140,13 +140,8 @@ export async function readInput(paths: readonly string[], options: InputOptions 
 const MESSAGE_PROBLEM =
   'the response may be an error message, because it has no known header, IP address, dotted name or registered host; if it lists hosts, add the header row "address", or apply it once from a file';
 
-const STATUS_LINE_PROBLEM =
-  'the response may be an error message, because it is one line without an address; if it is not, add a comment line';
-
-/** `error=denied` is a valid settings file, and `Unauthorized code=401` an inventory. */
-function mayBeStatusLine({ bytes, name }: Download): boolean {
-  return settingsFormatOfName(name) === undefined && !/\n|\w\.\w/.test(decodeLoosely(bytes).trim());
-}
+const STATUS_PROBLEM =
+  'the response may be an error message, because it has no comment, section or host address; if it is not, add a comment line, or pipe it into -f -';
 
 /** Any word is a valid host name, so an error text with status 200 would replace the owner's instances. */
 function mayBeMessage(table: Table, options: TableOptions, registered: Registered | undefined): boolean {
