@@ -35,15 +35,16 @@ export function withinMemory(
   const body = isChunked ? given : sharedBody(given);
   const owner = body instanceof ChunkedBody ? body.retained : body;
   const gzipBytes = isChunked && acceptsGzip(request.header('accept-encoding')) ? GZIP_BYTES : 0;
-  const ownBytes = owner instanceof Uint8Array ? owner.length : owner.bytes + gzipBytes;
-  const bytes = ownBytes - ledger.sharedBytes(owner);
+  const bodyBytes = owner instanceof Uint8Array ? owner.length : owner.bytes;
+  const bytes = bodyBytes + gzipBytes;
+  const isCounted = ledger.sharedBytes(owner) >= bodyBytes;
   // A gateway's connection has its own bound, and the gateway lets its clients take turns.
-  if (bytes > 0 && request.mayWait && !request.isFromGateway && !admitsResponse(bytes)) {
-    discardBody(body);
-    return inTurn(request, readAgain, ownBytes);
+  if (!isCounted && request.mayWait && !request.isFromGateway && !admitsResponse(bytes)) {
+    if (isChunked) discardBody(given.addReaders(-1));
+    return inTurn(request, readAgain, bytes);
   }
   request.admission?.holdResponse();
-  request.onClose(body instanceof Uint8Array ? holdBody(body) : ledger.share('response', owner, ownBytes));
+  request.onClose(body instanceof Uint8Array ? holdBody(body) : ledger.share('response', owner, bytes));
   return body === given ? reply : { ...reply, body };
 }
 

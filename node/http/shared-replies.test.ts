@@ -27,12 +27,12 @@ function resultOf(mebibytes, start = []) {
 }
 
 /** A request's reply, whose response stays open until the test ends. */
-async function replyOf(result, env = simulatedEnv(1)) {
+async function replyOf(result, { env = simulatedEnv(1), encoding = '' } = {}) {
   const request = {
     mayWait: true,
     signal: new AbortController().signal,
     context: { dependencies: { env }, waits: {} },
-    header: () => undefined,
+    header: () => encoding,
     onClose: (release) => onTestFinished(release),
   };
   const { body } = await result.leaderJson(false);
@@ -57,23 +57,30 @@ test('a body with one reader counts only with its current chunks', async () => {
   expect(responseBytes()).toBeLessThan(MIB);
 });
 
-test('a second reader waits if sharing the body does not fit', async () => {
-  const { fill } = limitMemory();
+test('a second reader waits if sharing the body does not fit, and nothing is counted for it', async () => {
+  const { fill, responseBytes } = limitMemory();
   const [result, env] = [resultOf(20), simulatedEnv(1)];
-  expect(await replyOf(result)).toMatchObject({ status: 200 });
-  fill();
-  const second = replyOf(result, env);
+  const first = await replyOf(result);
+  const free = fill();
+  const second = replyOf(result, { env });
   await new Promise(setImmediate);
   env.clock.advance(301_000);
   expect((await second).status).toBe(NO_MEMORY.status);
+  free();
+  await wholeText(first.body);
+  expect(responseBytes()).toBeLessThan(MIB);
 });
 
-test('a further reader of a body that is counted already does not wait', async () => {
+test.each(['identity', 'gzip'])('a further reader of a counted body does not wait (%s)', async (encoding) => {
   const { fill } = limitMemory();
   const result = resultOf(20);
   await Promise.all([replyOf(result), replyOf(result)]);
   fill();
-  expect(await replyOf(result)).toMatchObject({ status: 200 });
+  const env = simulatedEnv(1);
+  const third = replyOf(result, { env, encoding });
+  await new Promise(setImmediate);
+  env.clock.advance(301_000);
+  expect((await third).status).toBe(200);
 });
 
 test('a body counts while it is sent to other agents', async () => {

@@ -47,7 +47,7 @@ export class ChunkedBody {
     this.retained = { bytes: bytes.length + (leave === undefined ? CHUNK_LENGTH : RELAYED_BYTES) };
   }
 
-  /** Adds readers. Must be called before the first `next`. */
+  /** Adds readers, which must precede the first `next`. A negative number removes some that have not called it. */
   addReaders(readers: number): ChunkedBody {
     this.#readers += readers;
     this.retained.bytes = Math.max(this.retained.bytes, this.expectedBytes);
