@@ -41,15 +41,21 @@ export function lineFormatOf(text: string, fileName: string): LineFormat | undef
   return hasVariables && hosts.length === entries.length ? 'inventory' : undefined;
 }
 
-/** Whether nothing but `=` suggests a format, as in the error texts `error=denied` and `Unauthorized code=401`. */
-export function mayBeStatusText(text: string, fileName: string): boolean {
-  if (settingsFormatOfName(fileName) || looksLikeYamlInventory(text)) return false;
-  const isEvidence = (line: string): boolean =>
-    COMMENT.test(line) ||
-    isSection(line) ||
-    hasAnsibleSyntax(line) ||
-    /\w[.:]\w/.test(HOST.exec(line)?.[1] ?? '');
-  return lineFormatOf(text, fileName) !== undefined && !firstLines(text).some(isEvidence);
+/**
+ * Whether settings or inventory lines have nothing that an error text such as `error=denied` or `Unauthorized code=401` lacks.
+ *
+ * @param knownHosts in lower case
+ */
+export function mayBeStatusText(text: string, fileName: string, knownHosts: ReadonlySet<string>): boolean {
+  const isNamed = settingsFormatOfName(fileName) !== undefined;
+  if (!isNamed && (looksLikeYamlInventory(text) || lineFormatOf(text, fileName) === undefined)) return false;
+  const isEvidence = (line: string): boolean => {
+    const [first = '', ...rest] = line.toLowerCase().split(/[\s=]+/);
+    if (COMMENT.test(line) || isSection(line) || hasAnsibleSyntax(line)) return true;
+    if (isNamed && ASSIGNMENT.test(line)) return true;
+    return /^export$|\w[.:]\w/.test(first) || knownHosts.has(first) || looksLikeAddress(rest.at(-1) ?? '');
+  };
+  return text.trim() !== '' && !firstLines(text).some(isEvidence);
 }
 
 function firstLines(text: string): string[] {

@@ -151,11 +151,29 @@ test.each([
   ['hosts', '# Hosts\nweb1 rack=4'],
   ['hosts.ini', 'web1.dc1 rack=4'],
   ['settings', '# Settings\nERROR=denied'],
+  ['settings', 'ERROR_HOST=db.example.com\nPORT=5432'],
+  ['settings', 'export ERROR=denied'],
+  ['app.conf', 'log.ERROR = off'],
+  ['hosts', 'web1 ip=10.0.0.1\nweb2 ip=10.0.0.2'],
   ['app.env', 'ERROR=denied'],
+  ['app.properties', 'log.ERROR: off'],
 ])('%s with the content %j is no error message', async (path, body) => {
   const { url } = await serve({ 'GET /*': { body } });
   const run = await apply(`${url}/${path}`, body.includes('web1') ? ['-service=db'] : []);
   expect(run.out, run.err).toMatch(/^\+ .*(web1|ERROR)/m);
+});
+
+test('an inventory of short names is accepted once one of its hosts is registered', async () => {
+  const { instances } = await runApply('web1', '-service=a -yes');
+  const { url } = await serve({ 'GET /hosts': { body: 'web1 rack=4\nweb2 rack=5' } });
+  const run = (known) =>
+    runApply('[]', `-f=${url}/hosts -service=a -yes`, { instances: known, name: 'a.json' });
+  expect([(await run([])).code, (await run(instances)).code]).toEqual([1, 0]);
+});
+
+test.each(['Service Unavailable', '404 page not found'])('%j is no .properties file', async (body) => {
+  const { url } = await serve({ 'GET /*': { body } });
+  expect(await apply(`${url}/app.properties`)).toMatchObject(refusal('may be an error message'));
 });
 
 test("a response that repeats the header of the URL's password is refused", async () => {

@@ -103,13 +103,18 @@ export async function readInput(paths: readonly string[], options: InputOptions 
       return undefined;
     },
   );
+  const known = new Set(registered?.allOwned.flatMap(({ Address }) => Address?.toLowerCase() || []));
   const inputs = parsed.map(({ entries, inventory, isSettings, table, read }, at) => {
     const source = downloads.find(({ bytes }) => bytes === files[at]?.bytes);
     if (source && entries < source.minEntries)
       return { ...emptyInput(), problems: [`${source.name}: ${PAGED}`] };
-    if (source && table && mayBeMessage(table, options, registered))
+    if (source && table && mayBeMessage(table, options, known))
       return { ...emptyInput(), problems: [`${source.name}: ${MESSAGE_PROBLEM}`] };
-    if (source && (inventory || isSettings) && mayBeStatusText(decodeLoosely(source.bytes), source.name))
+    if (
+      source &&
+      (inventory || isSettings) &&
+      mayBeStatusText(decodeLoosely(source.bytes), source.name, known)
+    )
       return { ...emptyInput(), problems: [`${source.name}: ${STATUS_PROBLEM}`] };
     if (table === undefined || table.sheets.length < 2 || sheet !== '')
       return read({ ...options, registered });
@@ -141,13 +146,12 @@ const MESSAGE_PROBLEM =
   'the response may be an error message, because it has no known header, IP address, dotted name or registered host; if it lists hosts, add the header row "address", or apply it once from a file';
 
 const STATUS_PROBLEM =
-  'the response may be an error message, because it has no comment, section or host address; if it is not, add a comment line, or pipe it into -f -';
+  'the response may be an error message, because it has no comment, section, dotted name, address or registered host; if it is not, add a comment line, or pipe it into -f -';
 
 /** Any word is a valid host name, so an error text with status 200 would replace the owner's instances. */
-function mayBeMessage(table: Table, options: TableOptions, registered: Registered | undefined): boolean {
+function mayBeMessage(table: Table, options: TableOptions, known: ReadonlySet<string>): boolean {
   const { sections } = layoutOf(table, options);
   if (sections.some(({ headerRow, isHeaderGuessed }) => headerRow > 0 && !isHeaderGuessed)) return false;
-  const known = new Set(registered?.allOwned.flatMap(({ Address }) => Address?.toLowerCase() || []));
   const isAddress = (cell: string): boolean => {
     const { host } = hostAndPort(cell.toLowerCase());
     return known.has(host) || looksLikeIp(cell) || looksLikeUrl(cell) || (isHost(host) && /\../.test(host));
