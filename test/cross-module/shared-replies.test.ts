@@ -5,16 +5,16 @@
  */
 
 import { expect, onTestFinished, test } from 'vitest';
+import { gzipBody } from '../../node/http/compression.ts';
+import { NO_MEMORY, withinMemory } from '../../node/http/large-replies.ts';
+import { chunksOf } from '../../node/rpc/chunked-body.ts';
+import { sendReply } from '../../node/rpc/messages.ts';
+import { wholeText } from '../../node/rpc/testing/read-body.ts';
+import { CachedResult } from '../../node/server/reads/cached-result.ts';
+import { TimeSlicer } from '../../node/server/reads/time-slicer.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { limitMemory } from '../../shared/testing/memory.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { chunksOf } from '../rpc/chunked-body.ts';
-import { sendReply } from '../rpc/messages.ts';
-import { wholeText } from '../rpc/testing/read-body.ts';
-import { CachedResult } from '../server/reads/cached-result.ts';
-import { TimeSlicer } from '../server/reads/time-slicer.ts';
-import { gzipBody } from './compression.ts';
-import { NO_MEMORY, withinMemory } from './large-replies.ts';
 
 const MIB = 2 ** 20;
 
