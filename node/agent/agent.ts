@@ -43,7 +43,7 @@ import { createEventLog } from './events/event-log.ts';
 import { setTag } from './gossip-tags.ts';
 import { gossipCluster } from './identity/cluster-gossip.ts';
 import { applyMove } from './identity/move.ts';
-import { createJoiner } from './joining.ts';
+import { createJoiner, createWanJoiner } from './joining.ts';
 import type { LocalAgentOptions } from './local/types.ts';
 import { watchLog } from './log-watch.ts';
 import { type AuditLog, openAuditLog } from './logging/audit-log.ts';
@@ -154,7 +154,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   for (const pool of [pools.lan, pools.wan]) if (pool !== undefined) collectPool(metrics, pool);
   const stops: (() => void)[] = [];
   const joiners = [createJoiner(pools.lan, 'LAN', config.lanJoin, env.clock, log)];
-  if (pools.wan !== undefined) joiners.push(createJoiner(pools.wan, 'WAN', config.wanJoin, env.clock, log));
+  if (pools.wan !== undefined) joiners.push(createWanJoiner(pools.wan, config.wanJoin, env.clock, log));
   let http: HttpServer | undefined;
   let audit: AuditLog | undefined;
   let dns: AgentDns | undefined;
@@ -186,8 +186,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       try {
         await pools.cluster.load();
         await pools.lan.start();
-        stops.push(gossipCluster(pools.cluster, pools.lan, env));
         await pools.wan?.start();
+        stops.push(gossipCluster(pools.cluster, pools.lan, env, pools.wan));
         warnIfUnauthenticated(config, security, log);
         // An expired CA keeps auto-encrypt waiting.
         stops.push(watchExpiry(tls.files, metrics, env.clock, log));

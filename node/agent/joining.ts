@@ -6,6 +6,7 @@ import type { Logger } from '../../shared/log.ts';
 import type { Config } from '../config/config.ts';
 import { readDiscovery } from '../config/discovery.ts';
 import type { GossipPool } from '../gossip/types.ts';
+import { CLUSTER_TAG } from '../rpc/server-members.ts';
 
 export interface Joiner {
   /** Returns at once. `exhausted` is called when `retry_max` attempts failed. */
@@ -67,6 +68,32 @@ export function createJoiner(
     stop() {
       isStopped = true;
       timer?.cancel();
+    },
+  };
+}
+
+/** Joins only once the server announces its cluster, so that a second cluster with its datacenter's name can be refused. */
+export function createWanJoiner(
+  pool: GossipPool,
+  settings: Config['wanJoin'],
+  clock: Clock,
+  log: Logger,
+): Joiner {
+  const joiner = createJoiner(pool, 'WAN', settings, clock, log);
+  let unsubscribe: (() => void) | undefined;
+  return {
+    startRetrying(exhausted) {
+      const startIfReady = (): void => {
+        if (!(CLUSTER_TAG in pool.localMember().tags)) return;
+        unsubscribe?.();
+        joiner.startRetrying(exhausted);
+      };
+      unsubscribe = pool.subscribe(startIfReady);
+      startIfReady();
+    },
+    stop() {
+      unsubscribe?.();
+      joiner.stop();
     },
   };
 }

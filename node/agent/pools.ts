@@ -17,6 +17,7 @@ import {
 } from '../gossip/types.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import { ClientCluster } from '../rpc/identity/client-cluster.ts';
+import { wanJoinProblem } from '../rpc/identity/datacenter-names.ts';
 import type { OwnCluster, OwnClusterOptions } from '../rpc/identity/own-cluster.ts';
 import type { Probe } from '../rpc/identity/probe.ts';
 import { ServerCluster } from '../rpc/identity/server-cluster.ts';
@@ -57,7 +58,9 @@ export function createPools(
   const lan: GossipPool = create(lanConfig(config, nodeId, cluster));
   if (cluster instanceof ServerCluster) collectForeignServers(metrics, cluster);
   const hasWan = config.isServer && config.ports.serfWan > 0;
-  const wan = hasWan ? create(wanConfig(config, nodeId)) : undefined;
+  const wan: GossipPool | undefined = hasWan
+    ? create(wanConfig(config, nodeId, () => wan?.members() ?? []))
+    : undefined;
   return { lan, wan, cluster };
 }
 
@@ -89,7 +92,7 @@ export function lanConfig(config: Config, nodeId: string, cluster: OwnCluster): 
   };
 }
 
-function wanConfig(config: Config, nodeId: string): GossipConfig {
+function wanConfig(config: Config, nodeId: string, known: GossipPool['members']): GossipConfig {
   return {
     ...commonConfig(config),
     pool: 'wan',
@@ -103,7 +106,8 @@ function wanConfig(config: Config, nodeId: string): GossipConfig {
     snapshotPath: dataFile(config, 'remote.snapshot'),
     remoteServersPath: dataFile(config, 'remote.servers'),
     keyringPath: keyringFile(config, 'remote.keyring'),
-    mergeCheck: (members) => wanMergeProblem(members),
+    mergeCheck: (members, isJoin) =>
+      wanMergeProblem(members) ?? (isJoin ? wanJoinProblem(known(), members) : undefined),
     isAllowedAddress: allowed(config.serfWanAllowedCidrs),
   };
 }

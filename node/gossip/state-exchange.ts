@@ -26,6 +26,8 @@ import type { GossipConfig, GossipMember } from './types.ts';
 /** Maximum concurrent inbound streams. Further ones are closed immediately. */
 const MAX_INBOUND = 128;
 
+const STATUS_OF = { alive: 'alive', suspect: 'alive', dead: 'failed', left: 'left' } as const;
+
 export interface ExchangeOptions {
   readonly isJoin: boolean;
   readonly ignoreOldEvents: boolean;
@@ -189,9 +191,7 @@ export class StateExchange {
     const conflict = this.#driver.swim.mergeConflict(nodes);
     if (conflict !== undefined) return conflict;
     if (isJoin) {
-      const members = nodes.map((node) =>
-        claimedMember(node.name, node, node.state === 'left' ? 'left' : 'none'),
-      );
+      const members = nodes.map((node) => claimedMember(node.name, node, STATUS_OF[node.state]));
       const refusal = this.#config.mergeCheck(members, true);
       if (refusal !== undefined) return refusal;
     }

@@ -2,7 +2,9 @@
 
 import { distanceSeconds } from '../../shared/catalog/distance.ts';
 import { type Env, randomInt } from '../../shared/env.ts';
+import { ConsulError } from '../../shared/errors.ts';
 import type { GossipPool } from '../gossip/types.ts';
+import { forwardingProblem } from '../rpc/identity/datacenter-names.ts';
 import type { PoolMember, ServerMember } from '../rpc/server-members.ts';
 import { serverMember } from '../rpc/server-members.ts';
 
@@ -30,8 +32,14 @@ export class Datacenters {
     return serversOf(this.#lan).filter((server) => server.datacenter === this.#own);
   }
 
-  /** RPC addresses of the live servers of another datacenter, in random order so that load spreads. */
+  /**
+   * RPC addresses of the live servers of another datacenter, in random order so that load spreads.
+   *
+   * @throws ConsulError if they belong to several clusters
+   */
   remoteAddresses(datacenter: string): readonly string[] {
+    const problem = forwardingProblem(datacenter, this.#wan?.members() ?? []);
+    if (problem !== undefined) throw new ConsulError('no-servers', 500, problem);
     const alive = this.#wanServers().filter(
       (server) => server.datacenter === datacenter && server.status === 'alive',
     );

@@ -7,9 +7,16 @@ import { type OwnCluster, SURVEY_MS } from '../../rpc/identity/own-cluster.ts';
 import { CLUSTER_TAG } from '../../rpc/server-members.ts';
 import { setTag } from '../gossip-tags.ts';
 
-/** Call once the pool has started. @returns a function that stops it */
-export function gossipCluster(cluster: OwnCluster, lan: GossipPool, { clock }: Env): () => void {
-  const announce = () => setTag(lan, CLUSTER_TAG, cluster.tag);
+/** Call once the pools have started. @returns a function that stops it */
+export function gossipCluster(
+  cluster: OwnCluster,
+  lan: GossipPool,
+  { clock }: Env,
+  wan?: GossipPool,
+): () => void {
+  const announce = () => {
+    for (const pool of [lan, wan]) if (pool !== undefined) setTag(pool, CLUSTER_TAG, cluster.tag);
+  };
   announce();
   const stops = [
     // Gossip may be processing a message, and gateways must learn of the agent's orphans no later than of its cluster.
