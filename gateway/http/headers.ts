@@ -8,6 +8,11 @@ import { type HeaderList, headerOf, withoutHeaders } from './message.ts';
  */
 export const CLIENT_ADDRESS_HEADER = 'X-Proconsul-Client-Address';
 
+/** The address in `CLIENT_ADDRESS_HEADER`, or '' if it is not known. */
+export function callerOf({ headers }: { readonly headers: HeaderList }): string {
+  return headerOf(headers, 'x-proconsul-client-address') ?? '';
+}
+
 const HOP_BY_HOP = [
   'connection',
   'keep-alive',

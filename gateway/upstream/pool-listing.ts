@@ -7,6 +7,7 @@ import {
   type ClusterReport,
   parseReport,
 } from '../../shared/cluster-identity.ts';
+import { SHARED_CHECK_HEADER } from '../../shared/model/ambiguous-writes.ts';
 import { type Backend, backendOfPool, POOL_PATH } from '../../shared/model/api/support.ts';
 import { levelOfRelease } from '../../shared/wire/protocol-level.ts';
 import {
@@ -64,6 +65,8 @@ export interface PoolListing {
   readonly cluster?: ClusterReport | undefined;
   /** See `ANCESTORS_HEADER`. Only a leader since 0.11.0 reports them. */
   readonly ancestors?: readonly string[] | undefined;
+  /** See `SHARED_CHECK_HEADER`. */
+  readonly sharedCheckIndex?: string | undefined;
   /** The name and node ID of the agent that sent the listing. */
   readonly selfName?: string | undefined;
   readonly selfId?: string | undefined;
@@ -107,7 +110,13 @@ export async function listPool(
   );
   const cluster = parseReport(headerOf(response.headers, CLUSTER_HEADER));
   const reported = parseJson(headerOf(response.headers, ANCESTORS_HEADER) ?? '');
-  const sender = { backend, cluster, ...(Array.isArray(reported) && { ancestors: reported.map(String) }) };
+  const sharedCheckIndex = headerOf(response.headers, SHARED_CHECK_HEADER);
+  const sender = {
+    backend,
+    cluster,
+    sharedCheckIndex,
+    ...(Array.isArray(reported) && { ancestors: reported.map(String) }),
+  };
   // An agent always lists itself, so an empty listing was filtered by ACLs.
   if (listing?.agents.length === 0)
     return { ...(await listConfigured(seeds, get, width)), isHidden: true, ...sender };

@@ -56,6 +56,8 @@ export interface PoolPoller extends OutageState, Pick<OutageDetector, 'isReporte
   /** The error text if the last poll found no leader, and an agent refused it at its connection limit. */
   connectionLimitError(): string | undefined;
   backend(): PoolBackend;
+  /** The monotonic time at which the leader last reported that a check ID has come to several agents. */
+  sharedCheckMs(): number;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
   named(headers: HeaderList): HeaderList;
   start(): void;
@@ -153,6 +155,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let deposed: { readonly url: string; readonly untilMs: number } | undefined;
   let watch: Timer | undefined;
   let isLeaderDoubted = false;
+  let sharedCheckIndex = '0';
+  let sharedCheckMs = Number.NEGATIVE_INFINITY;
 
   /** Returns a follower's listing if it names another leader. */
   const askFollower = async (): Promise<PoolListing | undefined> => {
@@ -199,6 +203,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     backend = { ...(listing.backend ?? backend), kind: backend.kind };
     hasLeader = listing.hasLeader;
     if (hasLeader) outage.clear();
+    if (listing.sharedCheckIndex !== undefined && listing.sharedCheckIndex !== sharedCheckIndex)
+      [sharedCheckIndex, sharedCheckMs] = [listing.sharedCheckIndex, clock.monotonicMs()];
     savedCluster?.save(cluster?.known);
     savedProduct?.save(product?.product);
     if (hasLeader) awaited?.listed(listing.agents, cluster?.known?.identity.id);
@@ -362,6 +368,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     backend: () => backend,
+    sharedCheckMs: () => sharedCheckMs,
     named: (headers) => presence?.named(headers) ?? headers,
     start: () => {
       isStarted = true;

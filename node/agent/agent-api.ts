@@ -96,6 +96,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       return pools.wan === undefined ? null : pools.wan.members().map(toApiMember);
     },
     cluster: pools.cluster,
+    sharedCheckIndex: () => core.sharedCheckIndex?.(),
     reclaimOrphans: (token) => local.reclaimOrphans(token),
     async pool() {
       const leader = await leaderAddress(core);

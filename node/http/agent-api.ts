@@ -64,6 +64,8 @@ export interface AgentApi extends LocalOperations {
   members(wan: boolean): readonly Member[] | null;
   pool(): Promise<readonly PoolAgent[]>;
   readonly cluster?: Pick<OwnCluster, 'ancestors' | 'greeting' | 'requestProblem'> | undefined;
+  /** See `SHARED_CHECK_HEADER`. */
+  sharedCheckIndex?(): number | undefined;
   /** Registers the floating services of a lost cluster with this token. */
   reclaimOrphans(token: string): Promise<void>;
   /** Joins one address. @throws the gossip error text as 500 */

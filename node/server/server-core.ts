@@ -20,6 +20,7 @@ import { ancestorsOf } from '../state/cluster/ancestors.ts';
 import { autopilotConfig } from '../state/cluster/autopilot.ts';
 import { clusterIdentity } from '../state/cluster/cluster-identity.ts';
 import { Store } from '../state/store.ts';
+import { tableIndex } from '../state/table-indexes.ts';
 import { topic } from '../state/topics.ts';
 import { Guard } from './access/guard.ts';
 import { type LeaderTokensOptions, resolveAtLeader } from './access/leader-tokens.ts';
@@ -91,7 +92,8 @@ export class ServerCore {
   #dutiesTerm = -1;
   #role: RaftRole | undefined;
 
-  /** @param createRaft makes the Raft node over the given state machine */
+  /** @param createRaft makes the Raft node over the given state machine */ #sharedCheckIndex = 0;
+
   constructor(options: ServerOptions, pool: ConnectionPool, createRaft: (machine: StateMachine) => RaftNode) {
     const { datacenter, env, lan, nodeName, rpcHoldTimeoutMs: holdMs, sessionTtlMinMs, wan } = options;
     this.#options = options;
@@ -250,9 +252,17 @@ export class ServerCore {
         const identity = clusterIdentity(store.tables);
         if (identity !== undefined) options.cluster?.applied(identity);
       }),
+      store.watches.watch([topic.sharedCheckId], () => {
+        this.#sharedCheckIndex = tableIndex(store.tables, 'checks');
+      }),
       raft.subscribe((event) => this.#onRaft(event)),
       lan.subscribe((event) => this.#departed.onGossip(event)),
     ];
+  }
+
+  /** See `SHARED_CHECK_HEADER`. */
+  get sharedCheckIndex(): number | undefined {
+    return this.leadership.isReady ? this.#sharedCheckIndex : undefined;
   }
 
   /** Resolves token secrets to callers. */

@@ -75,6 +75,10 @@ class RunningServer implements Server {
     return this.#core().backups.report();
   }
 
+  sharedCheckIndex(): number | undefined {
+    return this.#lifecycle.core?.sharedCheckIndex;
+  }
+
   stats(): ServerStats {
     const { datacenters, leadership, raft } = this.#core();
     return {

@@ -3,6 +3,12 @@
 /** Set by a gateway, so that the servers decide between simultaneous registrations. */
 export const UNIQUE_CHECKS_HEADER = 'x-proconsul-unique-checks';
 
+/**
+ * In the leader's pool listing, the index at which it last saw a TTL check take an ID that another node has, or 0. When
+ * it changes, a gateway no longer knows whose heartbeats are unambiguous.
+ */
+export const SHARED_CHECK_HEADER = 'x-proconsul-shared-check-index';
+
 export const AMBIGUOUS_WRITE = 'Ambiguous write: ';
 
 export interface Explanation {

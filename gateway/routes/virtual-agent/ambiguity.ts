@@ -13,8 +13,8 @@ import {
   takenCheckId,
   UNIQUE_CHECKS_HEADER,
 } from '../../../shared/model/ambiguous-writes.ts';
-import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
-import { headerOf, textResponse, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
+import { callerOf, derivedHeaders } from '../../http/headers.ts';
+import { textResponse, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch } from '../../upstream/request.ts';
 import { nameOf } from './agents.ts';
@@ -70,8 +70,7 @@ export async function guardSharedId(context: Context, call: IdCall, location: Lo
   const departed = length > 0 && changesInstance(call) ? departedOf(location) : [];
   if (call.request.kind.isRead || length + departed.length < 2) return undefined;
   const holders = (await described(context, call, location)).filter(mayBeMeant);
-  const caller = headerOf(call.request.headers, CLIENT_ADDRESS_HEADER.toLowerCase()) ?? '';
-  const rivals = rivalDeparted(departed, holders, caller, context.clock.nowMs()).map(
+  const rivals = rivalDeparted(departed, holders, callerOf(call.request), context.clock.nowMs()).map(
     ({ name, instance }) => ({
       node: { name, url: '', isAlive: false },
       instance,

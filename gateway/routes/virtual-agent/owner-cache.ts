@@ -2,6 +2,7 @@
 
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
+import { callerOf } from '../../http/headers.ts';
 import type { HeaderList } from '../../http/message.ts';
 import {
   AGENT_PARTS,
@@ -15,8 +16,8 @@ import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
 const MAX_CACHED_OWNERS = 50_000;
-/** An agent that has missed a service's move still accepts its updates, so only the servers can tell. */
-const MAX_AGE_MS = 60_000;
+/** One host may have several addresses, or arrive through several proxies. */
+const MAX_CALLERS = 8;
 
 export interface Owner {
   readonly node: PoolNode;
@@ -26,8 +27,10 @@ export interface Owner {
 }
 
 export interface CachedOwner extends Owner {
-  /** Monotonic time after which the owner has to be looked up again. */
-  readonly expiresMs: number;
+  /** Monotonic time of the lookup. */
+  readonly cachedMs: number;
+  /** The addresses of the latest callers for which this agent was looked up. */
+  readonly callers: readonly string[];
 }
 
 interface Key {
@@ -58,13 +61,16 @@ export class OwnerCache {
   }
 
   set(key: Key, { node, isFloating, isShared }: Owner): void {
-    const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
-    // Copies the ID, because a substring would retain its whole request.
+    const earlier = this.get(key);
+    const caller = callerOf(key.request);
+    const others = earlier?.node === node ? earlier.callers.filter((each) => each !== caller) : [];
+    // Copies the strings, because a substring would retain its whole request.
     this.#owners[key.kind].set(structuredClone(textOf(key)), {
       node,
       isFloating,
       isShared,
-      expiresMs,
+      cachedMs: this.#clock.monotonicMs(),
+      callers: [structuredClone(caller), ...others].slice(0, MAX_CALLERS),
       deaths: node.deaths,
     });
   }

@@ -1,9 +1,8 @@
 /** Serves the frequent requests without a lookup: by the cached owner, or by claiming an ID that is probably new or at its usual agent. */
 
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
-import { derivedHeaders } from '../../http/headers.ts';
+import { callerOf, derivedHeaders } from '../../http/headers.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
-import { lacksPoolEndpoint } from '../../upstream/backend.ts';
 import { canOwn, hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { isUnknownId, ownersIn, unreachableAgents } from './agents.ts';
 import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts';
@@ -26,6 +25,10 @@ export interface Guess {
 
 /** An earlier leader accepts the claim of a default ID that an instance at another address has. */
 const ADDRESS_CLAIM_LEVEL = 10;
+/** The cached agent still accepts updates if it has missed a service's move, or a second agent has the ID. */
+const MAX_AGE_MS = 60_000;
+/** A heartbeat's lookup is a stale read, which may not yet show what the leader has reported. */
+const FOLLOWER_LAG_MS = 1000;
 
 const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
 
@@ -89,18 +92,22 @@ function serviceOwnerOf({ owners }: Context, call: IdCall): CachedOwner | undefi
   return id === call.id ? undefined : owners.get({ ...call, kind: 'service', id });
 }
 
-/** Only a leader moves a service, and Consul never does. */
-function isOutdated({ clock, poller }: Context, { expiresMs }: CachedOwner): boolean {
-  return clock.monotonicMs() >= expiresMs && !poller.isDegraded() && !lacksPoolEndpoint(poller.backend());
+/** Only a leader moves a service, and a lookup without one is slow. */
+function isOutdated({ clock, poller }: Context, { cachedMs }: CachedOwner): boolean {
+  return clock.monotonicMs() >= cachedMs + MAX_AGE_MS && !poller.isDegraded();
 }
 
-/** Another agent may have got the ID since it was cached. Heartbeats are too frequent to look that up each time. */
+/** Another agent may have got the ID since it was cached. Heartbeats are too frequent to look that up without a sign of it. */
 function mayBeAmbiguous(
   { poller }: Context,
   { action, request }: IdCall,
-  { isShared }: CachedOwner,
+  { cachedMs, callers, isShared }: CachedOwner,
 ): boolean {
-  if (action === 'heartbeat') return isShared;
+  if (action === 'heartbeat') {
+    const isInDoubt =
+      !callers.includes(callerOf(request)) || cachedMs < poller.sharedCheckMs() + FOLLOWER_LAG_MS;
+    return isShared || (isInDoubt && !poller.isDegraded());
+  }
   return assignedNodeOf(request) !== undefined || (action === 'change' && (isShared || !poller.isDegraded()));
 }
 

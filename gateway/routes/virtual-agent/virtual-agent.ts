@@ -4,7 +4,7 @@ import type { Random } from '../../../shared/env.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
+import { callerOf, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { scopeOf } from '../../http/scope.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
@@ -61,7 +61,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (response.status === 404 && id !== '' && request.method !== 'GET' && !isEndOfHold(request))
         options.logger.warn('no agent has this service or check', {
           id,
-          client: headerOf(request.headers, CLIENT_ADDRESS_HEADER.toLowerCase()) ?? '',
+          client: callerOf(request),
         });
       return warnings
         ? { ...response, headers: [...response.headers, ...warningHeaders(warnings)] }

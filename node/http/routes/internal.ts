@@ -2,6 +2,7 @@
 
 import { ANCESTORS_HEADER, CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
+import { SHARED_CHECK_HEADER } from '../../../shared/model/ambiguous-writes.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { GatewayStatus } from '../../../shared/model/gateway-status.ts';
@@ -83,10 +84,12 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     const { headers, items } = await filterByAcl(request, 'internalPool', pool);
     const cluster = agent.cluster?.greeting().cluster;
     const ancestors = agent.cluster?.ancestors();
+    const shared = agent.sharedCheckIndex?.();
     return jsonReply(items, request.isPretty, [
       ...headers,
       ...(cluster === undefined ? [] : [CLUSTER_HEADER, cluster]),
       ...(ancestors === undefined ? [] : [ANCESTORS_HEADER, JSON.stringify(ancestors)]),
+      ...(shared === undefined ? [] : [SHARED_CHECK_HEADER, `${shared}`]),
     ]);
   },
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),

@@ -110,8 +110,11 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
     // Notify the watchers of the previous service and status too.
     yield* touchCheck(change, nodeKey, existing);
   }
+  const isNewTtl = check.Type === 'ttl' && existing?.Type !== 'ttl';
   indexCheck(tables, nodeKey, check);
   raiseTable(tables, 'checks', index);
+  if (isNewTtl && tables.nodesByCheckId.hasMoreThan(1, keysUnder(nameKey(check.CheckID))))
+    change.watches.touch(topic.sharedCheckId);
   yield* touchCheck(change, nodeKey, check);
   recordStatusChange(change, existing, check);
   return ended;

@@ -99,7 +99,14 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   // Events, reload and leave are never requested.
   const parts = { config, effectiveConfig: () => config, nodeId, env, log, pools, local, metrics };
   const agent = {
-    ...createAgentApi({ ...parts, core: { ...core, stats: () => server?.stats() ?? {} } } as AgentApiParts),
+    ...createAgentApi({
+      ...parts,
+      core: {
+        ...core,
+        stats: () => server?.stats() ?? {},
+        sharedCheckIndex: () => server?.sharedCheckIndex(),
+      },
+    } as AgentApiParts),
     host: async () => ({ CollectionTime: env.clock.nowMs() * 1e6, Disk: DISK_USAGE }),
   };
   const shared = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(env) };

@@ -24,6 +24,26 @@ test("a dead namesake does not stop a live instance's heartbeats, but makes its 
     expect((await cluster.call('PUT', 'agent/maintenance?enable=true')).text).toMatch(/client2 \(dead\)/);
   }));
 
+test.each(['gateway', 'client1'])(
+  "heartbeats from one address stop passing a check of %s once a second agent has the check's ID",
+  (via) =>
+    SecuredCluster.run(async (cluster) => {
+      const body = (Address) => ({ Name: 'web', Address, Check: { TTL: '1h' } });
+      const beat = async () => (await cluster.call('PUT', 'agent/check/pass/service:web')).status;
+      await cluster.ok('PUT', REGISTER, { via, body: body('192.0.2.1') });
+      await cluster.sleep(3000);
+      expect(await beat()).toBe(200);
+      const [{ Node }] = await cluster.ok('GET', 'catalog/service/web');
+      const other = Node === 'client1' ? 'client2' : 'client1';
+      await cluster.ok('PUT', REGISTER, { via: other, body: body('192.0.2.2') });
+      await cluster.sleep(1500);
+      expect(await beat()).toBe(400);
+      await cluster.ok('PUT', 'agent/service/deregister/web', { via: other });
+      await cluster.sleep(1000);
+      expect(await beat()).toBe(200);
+    }),
+);
+
 test('services that already share a check ID can register again, and no third can join them', () =>
   SecuredCluster.run(async (cluster) => {
     const body = (ID) => ({ ID, Name: 'web', Address: '192.0.2.1', Check: { CheckID: 'up', TTL: '1h' } });

@@ -1,5 +1,7 @@
 /** A pod that restarts at a new address, and hosts that share an ID, through a gateway in front of either product. */
 
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import Consul from 'consul';
 import { createClient } from 'proconsul/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -56,6 +58,23 @@ describe.each([['Proconsul'], ...(program ? [['Consul', program]] : [])])(
       await expect(npm.agent.service.deregister('web')).rejects.toMatchObject(refusal('Ambiguous write'));
       await expect(npm.agent.maintenance(true)).rejects.toMatchObject(refusal('Ambiguous write'));
       expect(await addressesOf('web')).toHaveLength(2);
+    });
+
+    test("a second host's first heartbeat does not pass the first host's check", async () => {
+      const [first, second] = cluster.agents;
+      const beat = async (verb, from) => {
+        const url = `${cluster.firstGateway.url}/v1/agent/check/${verb}/service:db`;
+        return (await promisify(execFile)('curl', ['-sS', '-XPUT', '--interface', from, url])).stdout;
+      };
+      const register = (agent, Address) =>
+        cluster.call(agent, 'agent/service/register', { Name: 'db', Address, Check: { TTL: '1h' } });
+      await register(first, '127.0.0.2');
+      await expect.poll(() => addressesOf('db')).toHaveLength(1);
+      expect(await beat('fail', '127.0.0.2')).toBe('');
+      await register(second, '127.0.0.3');
+      await expect.poll(() => addressesOf('db')).toHaveLength(2);
+      expect(await beat('pass', '127.0.0.3')).toContain('Ambiguous write');
+      expect((await cluster.call(first, 'agent/checks'))['service:db'].Status).toBe('critical');
     });
   },
 );
