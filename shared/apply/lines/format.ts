@@ -49,13 +49,17 @@ export function lineFormatOf(text: string, fileName: string): LineFormat | undef
 export function mayBeStatusText(text: string, fileName: string, knownHosts: ReadonlySet<string>): boolean {
   const isNamed = settingsFormatOfName(fileName) !== undefined;
   if (!isNamed && (looksLikeYamlInventory(text) || lineFormatOf(text, fileName) === undefined)) return false;
+  const lines = firstLines(text).filter((line) => line !== '');
+  // An error text is usually one line, and may well end in the caller's address.
+  const isList = lines.length > 1;
   const isEvidence = (line: string): boolean => {
     const [first = '', ...rest] = line.toLowerCase().split(/[\s=]+/);
     if (COMMENT.test(line) || isSection(line) || hasAnsibleSyntax(line)) return true;
     if (isNamed && ASSIGNMENT.test(line)) return true;
-    return /^export$|\w[.:]\w/.test(first) || knownHosts.has(first) || looksLikeAddress(rest.at(-1) ?? '');
+    if (isList && looksLikeAddress(rest.at(-1) ?? '')) return true;
+    return /^export$|\w[.:]\w/.test(first) || knownHosts.has(first);
   };
-  return text.trim() !== '' && !firstLines(text).some(isEvidence);
+  return text.trim() !== '' && !lines.some(isEvidence);
 }
 
 function firstLines(text: string): string[] {

@@ -171,10 +171,21 @@ test('an inventory of short names is accepted once one of its hosts is registere
   expect([(await run([])).code, (await run(instances)).code]).toEqual([1, 0]);
 });
 
-test.each(['Service Unavailable', '404 page not found'])('%j is no .properties file', async (body) => {
+test.each([
+  ['Forbidden ip=203.0.113.7', ['-service=db']],
+  ['error=token.expired\n', []],
+])('the single line %j is refused although it ends in an address', async (body, flags) => {
   const { url } = await serve({ 'GET /*': { body } });
-  expect(await apply(`${url}/app.properties`)).toMatchObject(refusal('may be an error message'));
+  expect(await apply(`${url}/source`, flags)).toMatchObject(refusal('may be an error message'));
 });
+
+test.each(['Service Unavailable', '404 page not found', 'Error: denied\nReason: expired'])(
+  '%j is no .properties file',
+  async (body) => {
+    const { url } = await serve({ 'GET /*': { body } });
+    expect(await apply(`${url}/app.properties`)).toMatchObject(refusal('may be an error message'));
+  },
+);
 
 test("a response that repeats the header of the URL's password is refused", async () => {
   const { address } = await serve({

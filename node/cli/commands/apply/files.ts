@@ -146,7 +146,7 @@ const MESSAGE_PROBLEM =
   'the response may be an error message, because it has no known header, IP address, dotted name or registered host; if it lists hosts, add the header row "address", or apply it once from a file';
 
 const STATUS_PROBLEM =
-  'the response may be an error message, because it has no comment, section, dotted name, address or registered host; if it is not, add a comment line, or pipe it into -f -';
+  'the response may be an error message, because it has no comment or section, and no line starts with a dotted name, an address or a registered host; if it is not, add a comment line, or pipe it into -f -';
 
 /** Any word is a valid host name, so an error text with status 200 would replace the owner's instances. */
 function mayBeMessage(table: Table, options: TableOptions, known: ReadonlySet<string>): boolean {
