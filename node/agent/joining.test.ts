@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { GossipPool } from '../gossip/types.ts';
-import { createJoiner } from './joining.ts';
+import { createJoiner, createWanJoiner } from './joining.ts';
 
 /** A pool whose `join` returns the given results in order and then repeats the last. */
 function scriptedPool(results: (number | Error)[]): { pool: GossipPool; calls: (readonly string[])[] } {
@@ -51,4 +51,22 @@ test('stop cancels retries', async () => {
   joiner.stop();
   await clock.advanceAsync(10_000);
   expect(calls).toHaveLength(2);
+});
+
+test('a WAN join that one address refuses for its name is retried, but not until that datacenter has an outage', async () => {
+  const { clock } = simulatedEnv(1);
+  let attempts = 0;
+  const pool = {
+    localMember: () => ({ tags: { pc_cluster: '0123456789abcdef.1.0.0' } }),
+    subscribe: () => () => undefined,
+    async join(_addresses, _ignoreOldEvents, onFailure) {
+      attempts++;
+      onFailure?.("Failed to join 10.0.0.2:8302: Two clusters have the datacenter name 'dc2': a and b.");
+      return 1;
+    },
+  };
+  const everyMinute = { ...settings, retryIntervalMs: 60_000 };
+  createWanJoiner(pool, everyMinute, clock, silentLogger).startRetrying(() => expect.unreachable());
+  await clock.advanceAsync(3_600_000);
+  expect(attempts).toBe(11);
 });

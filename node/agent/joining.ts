@@ -6,7 +6,11 @@ import type { Logger } from '../../shared/log.ts';
 import type { Config } from '../config/config.ts';
 import { readDiscovery } from '../config/discovery.ts';
 import type { GossipPool } from '../gossip/types.ts';
+import { NAME_CONFLICT } from '../rpc/identity/datacenter-names.ts';
 import { CLUSTER_TAG } from '../rpc/server-members.ts';
+
+/** Outlasts the detection of a failed datacenter. A cluster that tried for longer would take its namesake's place in an outage. */
+const NAME_CONFLICT_MS = 600_000;
 
 export interface Joiner {
   /** Returns at once. `exhausted` is called when `retry_max` attempts failed. */
@@ -15,7 +19,7 @@ export interface Joiner {
 }
 
 export function createJoiner(
-  pool: GossipPool,
+  pool: Pick<GossipPool, 'join'>,
   name: 'LAN' | 'WAN',
   settings: Config['lanJoin'],
   clock: Clock,
@@ -79,12 +83,30 @@ export function createWanJoiner(
   clock: Clock,
   log: Logger,
 ): Joiner {
-  const joiner = createJoiner(pool, 'WAN', settings, clock, log);
+  let firstConflictMs: number | undefined;
+  /** Reaching this datacenter's own servers does not make up for another's refusal. */
+  const join: GossipPool['join'] = async (addresses, ignoreOldEvents) => {
+    let conflict: string | undefined;
+    const joined = await pool.join(addresses, ignoreOldEvents, (text) => {
+      if (!text.includes(NAME_CONFLICT)) return;
+      conflict = text;
+      firstConflictMs ??= clock.monotonicMs();
+      if (clock.monotonicMs() - firstConflictMs < NAME_CONFLICT_MS) return;
+      log.error('Join cluster failed, will not retry', { cluster: 'WAN', error: text });
+      joiner.stop();
+    });
+    if (conflict !== undefined) throw new Error(conflict);
+    return joined;
+  };
+  const joiner = createJoiner({ join }, 'WAN', settings, clock, log);
   let unsubscribe: (() => void) | undefined;
   return {
     startRetrying(exhausted) {
+      const isReady = () => CLUSTER_TAG in pool.localMember().tags;
+      if (!isReady() && settings.startJoin.length + settings.retryJoin.length > 0)
+        log.info("(WAN) joining after this datacenter's first election");
       const startIfReady = (): void => {
-        if (!(CLUSTER_TAG in pool.localMember().tags)) return;
+        if (!isReady()) return;
         unsubscribe?.();
         joiner.startRetrying(exhausted);
       };

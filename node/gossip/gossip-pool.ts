@@ -145,10 +145,14 @@ class Pool implements GossipPool {
     save();
   }
 
-  async join(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number> {
+  async join(
+    addresses: readonly string[],
+    ignoreOldEvents: boolean,
+    onFailure?: (text: string) => void,
+  ): Promise<number> {
     const driver = this.#running();
     if (driver.serf.state !== 'alive') throw new Error("Serf can't Join after Leave or Shutdown");
-    const reached = await this.#contact(addresses, ignoreOldEvents);
+    const reached = await this.#contact(addresses, ignoreOldEvents, onFailure);
     if (reached > 0) driver.feedSerf({ kind: 'announce-join' });
     return reached;
   }
@@ -306,7 +310,11 @@ class Pool implements GossipPool {
   }
 
   /** @throws Error listing every failure if no address was reached */
-  async #contact(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number> {
+  async #contact(
+    addresses: readonly string[],
+    ignoreOldEvents: boolean,
+    onFailure?: (text: string) => void,
+  ): Promise<number> {
     const failures: string[] = [];
     let reached = 0;
     let workers = 0;
@@ -333,6 +341,7 @@ class Pool implements GossipPool {
         await Promise.all(Array.from({ length: JOIN_PARALLELISM - workers }, worker));
       }),
     );
+    for (const text of failures) onFailure?.(text);
     if (reached === 0 && failures.length > 0) throw new Error(listErrors(failures));
     return reached;
   }

@@ -141,10 +141,15 @@ export interface GossipPool {
    * Joins by push/pull with every address (`host`, `host:port`, `[v6]:port`, `name/host:port`), including all
    * results of a DNS name.
    *
+   * @param onFailure learns of each address that failed, even if others were reached
    * @returns the number of members reached
    * @throws Error listing each failure if none was reached
    */
-  join(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number>;
+  join(
+    addresses: readonly string[],
+    ignoreOldEvents: boolean,
+    onFailure?: (text: string) => void,
+  ): Promise<number>;
   /**
    * Announces the leave and waits a bounded time for it to propagate. The pool keeps responding until
    * `shutdown`.

@@ -2,9 +2,8 @@
 
 import { distanceSeconds } from '../../shared/catalog/distance.ts';
 import { type Env, randomInt } from '../../shared/env.ts';
-import { ConsulError } from '../../shared/errors.ts';
 import type { GossipPool } from '../gossip/types.ts';
-import { forwardingProblem } from '../rpc/identity/datacenter-names.ts';
+import { forwardingTargets } from '../rpc/identity/datacenter-names.ts';
 import type { PoolMember, ServerMember } from '../rpc/server-members.ts';
 import { serverMember } from '../rpc/server-members.ts';
 
@@ -38,10 +37,8 @@ export class Datacenters {
    * @throws ConsulError if they belong to several clusters
    */
   remoteAddresses(datacenter: string): readonly string[] {
-    const problem = forwardingProblem(datacenter, this.#wan?.members() ?? []);
-    if (problem !== undefined) throw new ConsulError('no-servers', 500, problem);
-    const alive = this.#wanServers().filter(
-      (server) => server.datacenter === datacenter && server.status === 'alive',
+    const alive = forwardingTargets(datacenter, this.#wan?.members() ?? []).flatMap(
+      (member) => serverMember(member) ?? [],
     );
     const start = randomInt(this.#env.random, Math.max(1, alive.length));
     return [...alive.slice(start), ...alive.slice(0, start)].map((server) => server.address);

@@ -1,8 +1,11 @@
 /** Keeps two clusters from sharing a datacenter's name in the WAN pool. A server without an identity conflicts with none. */
 
 import { clusterName } from '../../../shared/cluster-identity.ts';
+import { ConsulError } from '../../../shared/errors.ts';
 import type { PoolMember } from '../server-members.ts';
 import { identitiesOf, type LanMember } from './own-cluster.ts';
+
+export const NAME_CONFLICT = 'Two clusters have the datacenter name';
 
 /**
  * Only live servers count, so that a rebuilt or recovered datacenter can take the place of its failed predecessor.
@@ -21,16 +24,31 @@ export function wanJoinProblem(ours: readonly LanMember[], theirs: readonly LanM
   return undefined;
 }
 
-/** @returns the reason not to forward to the datacenter, if a second cluster has got past `wanJoinProblem` */
-export function forwardingProblem(datacenter: string, members: readonly PoolMember[]): string | undefined {
-  // After a recovery, gossip takes a while to notice the loss of the other servers.
-  const ids = new Set([...clustersNamed(datacenter, members)].map((name) => name.split('.')[0] ?? ''));
-  return ids.size > 1 ? nameConflict(datacenter, ids) : undefined;
+/**
+ * The members to which a datacenter's requests may go. They exclude the servers that a recovery has replaced.
+ *
+ * @throws ConsulError if a second cluster has got past `wanJoinProblem`
+ */
+export function forwardingTargets(datacenter: string, members: readonly PoolMember[]): PoolMember[] {
+  const live = liveIn(datacenter, members);
+  const known = identitiesOf(live);
+  const replaced = known
+    .filter(({ identity: { id, recoveries } }) =>
+      known.some(({ identity }) => identity.id === id && identity.recoveries > recoveries),
+    )
+    .map(({ member }) => member);
+  const targets = live.filter((member) => !replaced.includes(member));
+  const clusters = clustersNamed(datacenter, targets);
+  if (clusters.size > 1) throw new ConsulError('no-servers', 500, nameConflict(datacenter, clusters));
+  return targets;
+}
+
+function liveIn(datacenter: string, members: readonly PoolMember[]): PoolMember[] {
+  return members.filter(({ status, tags }) => tags.dc === datacenter && status === 'alive');
 }
 
 function clustersNamed(datacenter: string, members: readonly PoolMember[]): Set<string> {
-  const live = members.filter(({ status, tags }) => tags.dc === datacenter && status === 'alive');
-  return new Set(identitiesOf(live).map(({ identity }) => clusterName(identity)));
+  return new Set(identitiesOf(liveIn(datacenter, members)).map(({ identity }) => clusterName(identity)));
 }
 
 function without(members: readonly LanMember[], others: readonly LanMember[]): LanMember[] {
@@ -41,7 +59,7 @@ function without(members: readonly LanMember[], others: readonly LanMember[]): L
 
 function nameConflict(datacenter: string, clusters: ReadonlySet<string>): string {
   return (
-    `Two clusters have the datacenter name '${datacenter}': ${[...clusters].sort().join(' and ')}. ` +
+    `${NAME_CONFLICT} '${datacenter}': ${[...clusters].sort().join(' and ')}. ` +
     'Give each its own name. If one replaces the other, stop the former servers and try again once "proconsul members -wan" shows them as failed'
   );
 }

@@ -65,6 +65,21 @@ test('a new cluster that is set up with the name of a running datacenter gets no
   expect(await wanNames(primary)).toEqual(['main.dc1', 'production.dc2']);
 });
 
+test('a rebuilt datacenter that also lists its own servers joins once its predecessor has failed', async () => {
+  await using primary = await datacenter('dc1', 'main');
+  await using former = await datacenter('dc2', 'former');
+  await join(former, primary);
+  await using rebuilt = new LocalCluster();
+  const settings = { datacenter: 'dc2', gossip_wan, retry_interval_wan: '1s' };
+  await rebuilt.add({ servers: 1, hasGateway: false, settings });
+  rebuilt.servers[0].settings.retry_join_wan = [primary, rebuilt].map(wanAddress);
+  await rebuilt.start();
+  await rebuilt.call(rebuilt.servers[0], 'kv/owner', 'rebuilt');
+  await eventually(() => primary.servers[0].process.output().includes('Two clusters'));
+  await former.servers[0].crash();
+  await expect.poll(() => ownersOfDc2(primary)).toEqual(['rebuilt']);
+});
+
 test('no request is forwarded to a name that a second cluster took before its first election', async () => {
   await using primary = await datacenter('dc1', 'main');
   await using production = await datacenter('dc2', 'production');
