@@ -91,9 +91,9 @@ export class ServerCore {
   #caMaintenance: Timer | undefined;
   #dutiesTerm = -1;
   #role: RaftRole | undefined;
+  #sharedCheckIndex = 0;
 
-  /** @param createRaft makes the Raft node over the given state machine */ #sharedCheckIndex = 0;
-
+  /** @param createRaft makes the Raft node over the given state machine */
   constructor(options: ServerOptions, pool: ConnectionPool, createRaft: (machine: StateMachine) => RaftNode) {
     const { datacenter, env, lan, nodeName, rpcHoldTimeoutMs: holdMs, sessionTtlMinMs, wan } = options;
     this.#options = options;

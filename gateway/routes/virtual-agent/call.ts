@@ -30,6 +30,8 @@ export interface IdCall extends Call {
   readonly action: Action;
   readonly kind: OwnedKind;
   readonly id: string;
+  /** The monotonic time at which its handling began. */
+  readonly startMs?: number;
   /** The parsed body of a service's registration. */
   readonly body?: unknown;
   /** The parsed body of a check that is added to the service. */

@@ -51,7 +51,7 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   const { clock } = context;
   const startMs = clock.monotonicMs();
   const run = (request: PoolRequest) => {
-    const call = { ...given, request };
+    const call = { ...given, request, startMs };
     const current = () => withRemainingTime(call, clock.monotonicMs() - startMs);
     let previous: Location | undefined;
     const lookUp = async (deadlineMs: number) => {

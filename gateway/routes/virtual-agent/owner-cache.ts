@@ -16,8 +16,10 @@ import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
 const MAX_CACHED_OWNERS = 50_000;
-/** One host may have several addresses, or arrive through several proxies. */
-const MAX_CALLERS = 8;
+/** The cached agent still accepts updates if it has missed a service's move, or a second agent has the ID. */
+const MAX_AGE_MS = 60_000;
+/** One host may have several addresses. With this many, as behind a pool of proxies, they tell nothing about hosts. */
+export const MAX_CALLERS = 4;
 
 export interface Owner {
   readonly node: PoolNode;
@@ -27,8 +29,10 @@ export interface Owner {
 }
 
 export interface CachedOwner extends Owner {
-  /** Monotonic time of the lookup. */
+  /** A monotonic time before the lookup. */
   readonly cachedMs: number;
+  /** Monotonic time after which the owner has to be looked up again. */
+  readonly expiresMs: number;
   /** The addresses of the latest callers for which this agent was looked up. */
   readonly callers: readonly string[];
 }
@@ -37,6 +41,7 @@ interface Key {
   readonly kind: OwnedKind;
   readonly id: string;
   readonly scope: Scope;
+  readonly startMs?: number;
   readonly request: { readonly headers: HeaderList };
 }
 
@@ -49,8 +54,11 @@ const newCache = () => new LruCache<string, Entry>(MAX_CACHED_OWNERS);
 export class OwnerCache {
   readonly #owners = { service: newCache(), check: newCache() };
   readonly #clock: Clock;
+  readonly #spreadMs: (entries: number) => number;
 
-  constructor(clock: Clock) {
+  /** @param spreadMs lengthens an entry's life */
+  constructor(clock: Clock, spreadMs: (entries: number) => number) {
+    this.#spreadMs = spreadMs;
     this.#clock = clock;
   }
 
@@ -61,6 +69,7 @@ export class OwnerCache {
   }
 
   set(key: Key, { node, isFloating, isShared }: Owner): void {
+    const nowMs = this.#clock.monotonicMs();
     const earlier = this.get(key);
     const caller = callerOf(key.request);
     const others = earlier?.node === node ? earlier.callers.filter((each) => each !== caller) : [];
@@ -69,7 +78,8 @@ export class OwnerCache {
       node,
       isFloating,
       isShared,
-      cachedMs: this.#clock.monotonicMs(),
+      cachedMs: key.startMs ?? nowMs,
+      expiresMs: nowMs + MAX_AGE_MS + this.#spreadMs(this.#owners[key.kind].size),
       callers: [structuredClone(caller), ...others].slice(0, MAX_CALLERS),
       deaths: node.deaths,
     });

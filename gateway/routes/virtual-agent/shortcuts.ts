@@ -7,7 +7,7 @@ import { canOwn, hostsFloating, type PoolNode } from '../../upstream/node-pool.t
 import { isUnknownId, ownersIn, unreachableAgents } from './agents.ts';
 import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts';
 import { alsoUnasked, maskedNames } from './messages.ts';
-import type { CachedOwner } from './owner-cache.ts';
+import { type CachedOwner, MAX_CALLERS } from './owner-cache.ts';
 import { chooseOwner } from './plans.ts';
 import { fieldOf } from './registration-body.ts';
 import { deliverHeartbeat } from './relay.ts';
@@ -25,8 +25,6 @@ export interface Guess {
 
 /** An earlier leader accepts the claim of a default ID that an instance at another address has. */
 const ADDRESS_CLAIM_LEVEL = 10;
-/** The cached agent still accepts updates if it has missed a service's move, or a second agent has the ID. */
-const MAX_AGE_MS = 60_000;
 /** A heartbeat's lookup is a stale read, which may not yet show what the leader has reported. */
 const FOLLOWER_LAG_MS = 1000;
 
@@ -93,8 +91,8 @@ function serviceOwnerOf({ owners }: Context, call: IdCall): CachedOwner | undefi
 }
 
 /** Only a leader moves a service, and a lookup without one is slow. */
-function isOutdated({ clock, poller }: Context, { cachedMs }: CachedOwner): boolean {
-  return clock.monotonicMs() >= cachedMs + MAX_AGE_MS && !poller.isDegraded();
+function isOutdated({ clock, poller }: Context, { expiresMs }: CachedOwner): boolean {
+  return clock.monotonicMs() >= expiresMs && !poller.isDegraded();
 }
 
 /** Another agent may have got the ID since it was cached. Heartbeats are too frequent to look that up without a sign of it. */
@@ -104,8 +102,8 @@ function mayBeAmbiguous(
   { cachedMs, callers, isShared }: CachedOwner,
 ): boolean {
   if (action === 'heartbeat') {
-    const isInDoubt =
-      !callers.includes(callerOf(request)) || cachedMs < poller.sharedCheckMs() + FOLLOWER_LAG_MS;
+    const isNewCaller = callers.length < MAX_CALLERS && !callers.includes(callerOf(request));
+    const isInDoubt = isNewCaller || cachedMs < poller.sharedCheckMs() + FOLLOWER_LAG_MS;
     return isShared || (isInDoubt && !poller.isDegraded());
   }
   return assignedNodeOf(request) !== undefined || (action === 'change' && (isShared || !poller.isDegraded()));

@@ -9,6 +9,7 @@ import { headerOf, textResponse, type UpstreamResponse } from '../../http/messag
 import { scopeOf } from '../../http/scope.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
+import { lacksPoolEndpoint } from '../../upstream/backend.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { registrationKeys } from '../../upstream/idempotency.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
@@ -83,7 +84,10 @@ function contextOf(options: VirtualAgentOptions): Context {
         ? withKey((keyed) => sendTo(node, keyed))(request)
         : sendTo(node, request),
     withKey,
-    owners: new OwnerCache(options.clock),
+    // Asked for one check, an agent scans all of its own, so such lookups are spread to about one per second.
+    owners: new OwnerCache(options.clock, (entries) =>
+      lacksPoolEndpoint(options.poller.backend()) ? 2000 * entries * options.random.next() : 0,
+    ),
     silence: detectSilentAgents(options),
     width: fanOutWidth(options.transport),
   };
