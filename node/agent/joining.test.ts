@@ -53,11 +53,15 @@ test('stop cancels retries', async () => {
   expect(calls).toHaveLength(2);
 });
 
-test('a WAN join that one address refuses for its name is retried, but not until that datacenter has an outage', async () => {
+test.each([
+  ['is retried for ten minutes if it has reached only its own datacenter', 'dc2', 11],
+  ['is complete if it has reached another datacenter', 'dc1', 1],
+])('a WAN join that one address refuses for its name %s', async (_, dc, expected) => {
   const { clock } = simulatedEnv(1);
   let attempts = 0;
   const pool = {
-    localMember: () => ({ tags: { pc_cluster: '0123456789abcdef.1.0.0' } }),
+    localMember: () => ({ tags: { dc: 'dc2', pc_cluster: '0123456789abcdef.1.0.0' } }),
+    members: () => [{ status: 'alive', tags: { dc } }],
     subscribe: () => () => undefined,
     async join(_addresses, _ignoreOldEvents, onFailure) {
       attempts++;
@@ -68,5 +72,5 @@ test('a WAN join that one address refuses for its name is retried, but not until
   const everyMinute = { ...settings, retryIntervalMs: 60_000 };
   createWanJoiner(pool, everyMinute, clock, silentLogger).startRetrying(() => expect.unreachable());
   await clock.advanceAsync(3_600_000);
-  expect(attempts).toBe(11);
+  expect(attempts).toBe(expected);
 });

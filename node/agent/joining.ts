@@ -95,7 +95,9 @@ export function createWanJoiner(
       log.error('Join cluster failed, will not retry', { cluster: 'WAN', error: text });
       joiner.stop();
     });
-    if (conflict !== undefined) throw new Error(conflict);
+    const { dc } = pool.localMember().tags;
+    const isFederated = pool.members().some(({ status, tags }) => status === 'alive' && tags.dc !== dc);
+    if (conflict !== undefined && !isFederated) throw new Error(conflict);
     return joined;
   };
   const joiner = createJoiner({ join }, 'WAN', settings, clock, log);
