@@ -178,14 +178,20 @@ export const BUGS: readonly ReachabilityBug[] = [
     'if (false)',
   ),
   bug('isolated-agent-keeps-services', 6, /still in discovery/, `${LEADER}/hosts.ts`, ' && !isIsolated', ''),
-  bug(
-    'isolated-agent-swallows-heartbeats',
-    6,
-    /healthy \S+ttl\d is failing/,
-    RELAY,
-    'isConclusive || !poller',
-    'direct || !poller',
-  ),
+  {
+    name: 'isolated-agent-swallows-heartbeats',
+    seed: 6,
+    caughtBy: /healthy \S+ttl\d is failing/,
+    edits: [
+      { file: RELAY, find: 'isConclusive || !poller', replace: 'direct || !poller' },
+      // A move changes this report, which also leads a gateway that reaches the leader to the new agent.
+      {
+        file: 'gateway/routes/virtual-agent/shortcuts.ts',
+        find: ' || cachedMs < poller.sharedCheckMs() + FOLLOWER_LAG_MS',
+        replace: '',
+      },
+    ],
+  },
   bug(
     'no-fencing',
     654,
