@@ -54,7 +54,10 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
   }
 
   const server = createServer(async (request, response) => {
-    const [status, text] = respond(request, await buffer(request));
+    // Like S3, it stores nothing of an interrupted upload.
+    const body = await buffer(request).catch(() => undefined);
+    if (body === undefined) return;
+    const [status, text] = respond(request, body);
     response.writeHead(status).end(text);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
