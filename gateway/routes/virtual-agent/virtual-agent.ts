@@ -34,6 +34,9 @@ export const FLOATING = ['X-Proconsul-Floating', '1'];
 
 const withFloating = derivedHeaders((headers) => [...headers, ...FLOATING]);
 
+/** Asked for one check, an agent scans all of its own. This spreads the repeated lookups at agents to about one per second. */
+const SPREAD_PER_ENTRY_MS = 2000;
+
 const LEAVE_REFUSED =
   'This gateway represents all agents and cannot determine which one should leave. Call the agent directly, or name it in the header X-Proconsul-Node.';
 
@@ -84,9 +87,8 @@ function contextOf(options: VirtualAgentOptions): Context {
         ? withKey((keyed) => sendTo(node, keyed))(request)
         : sendTo(node, request),
     withKey,
-    // Asked for one check, an agent scans all of its own, so such lookups are spread to about one per second.
     owners: new OwnerCache(options.clock, (entries) =>
-      lacksPoolEndpoint(options.poller.backend()) ? 2000 * entries * options.random.next() : 0,
+      lacksPoolEndpoint(options.poller.backend()) ? SPREAD_PER_ENTRY_MS * entries * options.random.next() : 0,
     ),
     silence: detectSilentAgents(options),
     width: fanOutWidth(options.transport),
