@@ -16,10 +16,11 @@ export const RELEASES = {
   '0.8.0': '7deba4e0',
   '0.9.0': 'f975ff2c',
   '0.10.0': '9ae84521',
+  '0.11.0': 'b5979f1e',
 } as const;
 
 /** The only release that runs beside the current build. Earlier ones only write data for it to open. */
-export const LAST_RELEASE = '0.10.0' satisfies keyof typeof RELEASES;
+export const LAST_RELEASE = '0.11.0' satisfies keyof typeof RELEASES;
 
 /** The default tier builds only the last release. */
 export const TIER_RELEASES = TIER === 'all' ? Object.keys(RELEASES) : [LAST_RELEASE];

@@ -219,11 +219,11 @@ test('only a conclusive listing changes what the agents are known to run', async
     [consul, { kind: 'consul', product: 'consul' }],
     [() => status(403), { kind: 'consul', product: 'consul' }],
     [
-      () => json([entry('a', { isLeader: true, version: '0.10.1' })]),
-      { kind: 'proconsul', product: 'proconsul', level: 9 },
+      () => json([entry('a', { isLeader: true, version: '0.11.1' })]),
+      { kind: 'proconsul', product: 'proconsul', level: 10 },
     ],
-    [() => status(404), { kind: 'hidden-pool', product: 'proconsul', level: 9 }],
-    [() => undefined, { kind: 'hidden-pool', product: 'proconsul', level: 9 }],
+    [() => status(404), { kind: 'hidden-pool', product: 'proconsul', level: 10 }],
+    [() => undefined, { kind: 'hidden-pool', product: 'proconsul', level: 10 }],
   ]) {
     respond = next;
     await clock.advanceAsync(60_000);

@@ -13,7 +13,6 @@ export interface ReportedSecurity {
   readonly DebugConfig?: {
     readonly ACLsEnabled?: boolean;
     readonly ACLDefaultPolicy?: string;
-    /** 0.10.0 does not report it. */
     readonly EncryptVerifyIncoming?: boolean;
     readonly RPCBindAddr?: string;
     readonly TLS?: {

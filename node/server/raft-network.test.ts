@@ -70,7 +70,7 @@ test('accepts only connections addressed to this server, and only once Raft is o
     helloLimitMs: 1000,
     closed: () => undefined,
   });
-  const admit = (to: string, level = 9) =>
+  const admit = (to: string, level = 10) =>
     network.admit({ service: 'raft', level, from: 'b', to, address: '10.0.0.2:8300' }, connection);
   expect(() => admit('a')).toThrow('raft is not open yet');
   const received: string[] = [];
@@ -79,7 +79,7 @@ test('accepts only connections addressed to this server, and only once Raft is o
     return { message: () => undefined, closed: () => undefined };
   });
   expect(() => admit('c')).toThrow('message for server c reached a');
-  expect(() => admit('a', 8)).toThrow('Upgrade every member to 0.10.0 first');
+  expect(() => admit('a', 9)).toThrow('Upgrade every member to 0.11.0 first');
   admit('a');
   expect(received).toEqual(['b at 10.0.0.2:8300']);
   connection.close();

@@ -2,7 +2,6 @@
 
 /** The first release of each level that a peer may have. */
 export const FIRST_RELEASE = {
-  9: '0.10.0',
   10: '0.11.0',
 } as const;
 
@@ -12,7 +11,7 @@ export type ProtocolLevel = keyof typeof FIRST_RELEASE;
 export const BASE_LEVEL = 2;
 
 /** Peers below this level are refused, and a leader raises the state to it before anything else. Declarations default to it. */
-export const MIN_PEER_LEVEL: ProtocolLevel = 9;
+export const MIN_PEER_LEVEL: ProtocolLevel = 10;
 
 /** The highest level that this release supports. */
 export const SUPPORTED_LEVEL: ProtocolLevel = 10;

@@ -44,15 +44,15 @@ test("Consul's 404 is never a result, before and after the decision", async () =
 });
 
 test('an outdated release lacks the extensions', async () => {
-  const { outcome } = setUp(proconsul('0.9.0'));
-  expect(await outcome('/v1/undo')).toContain('needs Proconsul 0.10.0');
+  const { outcome } = setUp(proconsul('0.10.0'));
+  expect(await outcome('/v1/undo')).toContain('needs Proconsul 0.11.0');
 });
 
 test.each([
   [403, CONSUL, 'not available with Consul'],
   [0, CONSUL, 'not available with Consul'],
-  [403, proconsul('0.10.0'), 403],
-  [0, proconsul('0.10.0'), 0],
+  [403, proconsul('0.11.0'), 403],
+  [0, proconsul('0.11.0'), 0],
 ])('status %i does not change the decision about %j', async (status, bodies, expected) => {
   const { clock, cluster, outcome, support } = setUp(bodies);
   await clock.advanceAsync(1000);
@@ -64,7 +64,7 @@ test.each([
 });
 
 test("a proxy's 404 for everything is a failed read", async () => {
-  const { clock, cluster, outcome, support } = setUp(proconsul('0.10.0'));
+  const { clock, cluster, outcome, support } = setUp(proconsul('0.11.0'));
   await clock.advanceAsync(1000);
   cluster.bodies = {};
   await clock.advanceAsync(300_000);
@@ -75,7 +75,7 @@ test('the decision follows a migration and its rollback within a minute, until i
   const { clock, cluster, outcome, stop } = setUp(CONSUL);
   await clock.advanceAsync(1000);
   for (const [bodies, expected] of [
-    [proconsul('0.10.0'), 'found'],
+    [proconsul('0.11.0'), 'found'],
     [CONSUL, 'not available with Consul'],
   ]) {
     cluster.bodies = bodies;

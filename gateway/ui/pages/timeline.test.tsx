@@ -85,16 +85,6 @@ test('the timeline says that it is cut off, and searches the rest on the servers
   expect(page.text()).not.toContain('cut off');
 });
 
-test('a cluster that cannot search lists its changes, but not as the result of a search', async () => {
-  const page = await showPage(<Timeline parts={[]} />, 'q=web-1');
-  await page.respond(SEARCH, undefined);
-  expect([page.watched('/v1/history'), page.text()]).toEqual([[], expect.stringContaining('0.11.0')]);
-  await page.press('instance web-1 ✕, remove filter');
-  await page.respond(SEARCH, undefined);
-  await page.respond('/v1/history', [changed]);
-  expect(page.text()).toContain('config/web/db');
-});
-
 test('a failing service shows related changes that preceded the failure', async () => {
   const check = { id: 'up', node: 'n1', serviceId: 'web-1', output: '' };
   const cause = {

@@ -2,13 +2,12 @@
 
 import { hostIn, isMoveEntry, isRestoreEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry, HistoryKind, HistoryPage } from '../../../shared/model/history.ts';
-import { AbsenceError, type ApiResponse, parseJson } from '../api.ts';
+import { AbsenceError, parseJson } from '../api.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { withLocalTimes } from '../format.ts';
 import { Changes } from '../history/changes.tsx';
-import { type ChangeRow, groupBulkWrites, HISTORY_LIMIT, readChanges } from '../history/history.ts';
-import type { Live } from '../live/live.ts';
+import { type ChangeRow, groupBulkWrites, HISTORY_LIMIT } from '../history/history.ts';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { BulkDeletions, UndoLink } from '../undo/link.tsx';
 import { UndoPage } from '../undo/page.tsx';
@@ -30,7 +29,7 @@ export function Timeline({ parts }: PageProps) {
 }
 
 function History() {
-  const { dc, query } = useScope();
+  const { clock, dc, narrow, query } = useScope();
   const filters = [...SERVER_FILTERS, 'kind', 'cursor'].flatMap((name) => {
     const value = query.get(name);
     return value ? [[name, value] as const] : [];
@@ -40,26 +39,11 @@ function History() {
     { path: '/v1/history/search', query: search },
     (response) => parseJson(response) as HistoryPage,
   );
-  const mayList = page.error instanceof AbsenceError && !query.get('q') && !query.get('cursor');
-  return mayList ? <ListedHistory query={search} /> : <HistoryView page={page} />;
-}
-
-/** For a cluster that cannot search. It has no cursors, so `Next` is ''. */
-function ListedHistory({ query }: { query: Readonly<Record<string, string | number>> }) {
-  const read = (response: ApiResponse): HistoryPage => {
-    const Entries = readChanges(response);
-    return { Entries, ...(Entries.length === HISTORY_LIMIT && { Next: '' }) };
-  };
-  return <HistoryView page={useLive({ path: '/v1/history', query }, read)} />;
-}
-
-function HistoryView({ page }: { page: Live<HistoryPage> }) {
-  const { clock, narrow, query } = useScope();
   const kind = query.get('kind') || undefined;
   return (
     <>
       <PageHead title="Timeline" />
-      {(!(page.error instanceof AbsenceError) || query.get('q')) && (
+      {!(page.error instanceof AbsenceError) && (
         <search class="controls">
           <Kinds kind={kind} />
           {SERVER_FILTERS.map((name) => {

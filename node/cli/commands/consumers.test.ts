@@ -39,7 +39,7 @@ test('an empty list says what it may lack, and an older cluster is an error', as
   expect(out).toMatch(/^No consumer is known.*since.*3 agents may be missing.*table was full/s);
   for (const [response, text] of [
     [{ status: 404 }, '404'],
-    [{ status: 400, body: "rpc: can't find method Consumers.List" }, '0.10.0'],
+    [{ status: 400, body: "rpc: can't find method Consumers.List" }, '0.11.0'],
   ])
     expect(await run(['web'], response)).toMatchObject({
       code: 1,

@@ -78,17 +78,9 @@ test.each([
   );
 });
 
-async function check(
-  servers: readonly Server[],
-  name?: string,
-  clients = [],
-  self = { body: {} },
-  unknown = [],
-) {
+async function check(servers: readonly Server[], name?: string, clients = []) {
   await agent?.close();
   agent = await startFakeAgent({
-    'GET /v1/agent/self': self,
-    'GET /v1/internal/ui/unknown-health': { body: unknown },
     'GET /v1/operator/autopilot/state': {
       body: { Servers: Object.fromEntries(servers.map(({ version: _, ...each }) => [each.ID, each])) },
     },
@@ -112,12 +104,12 @@ test('sets the exit code and prints the obstacles or the next server', async () 
   const done = old.map((each) => ({ ...each, version: PRODUCT_VERSION }));
   expect(await check(done)).toEqual([0, `All servers run ${PRODUCT_VERSION}\n`]);
   const clients = [
-    { node: 'c1', status: 'alive', version: '0.10.0' },
+    { node: 'c1', status: 'alive', version: '0.11.0-rc.1' },
     { node: 'c2', status: 'alive', version: PRODUCT_VERSION },
   ];
   expect(await check(done, undefined, clients)).toEqual([
     0,
-    `All servers run ${PRODUCT_VERSION}\nClient agent c1 runs 0.10.0\n`,
+    `All servers run ${PRODUCT_VERSION}\nClient agent c1 runs 0.11.0-rc.1\n`,
   ]);
   expect(await check(old.slice(0, 1))).toEqual([
     1,
@@ -126,44 +118,15 @@ test('sets the exit code and prints the obstacles or the next server', async () 
   expect(await check(old, 's9')).toEqual([1, 'No server "s9"\n']);
 });
 
-test('names the checks that an upgrade makes critical, without stopping it', async () => {
-  const servers = three().map((each) => ({ ...each, version: PRODUCT_VERSION }));
-  const unknown = ['check-file', 'syncer'].map((Reason) => ({ Reason, Node: 'c1', Subject: Reason }));
-  expect(await check(servers, 's2', [], undefined, unknown)).toEqual([
-    0,
-    expect.stringMatching(/become critical .*: "check-file" on "c1"\n$/),
-  ]);
-});
-
 test('names the live agents that the new servers would refuse', async () => {
   const servers = three().map((each) => ({ ...each, version: PRODUCT_VERSION }));
   const clients = [
-    { node: 'c1', status: 'alive', version: '0.9.0' },
-    { node: 'c2', status: 'alive', version: '0.10.0' },
+    { node: 'c1', status: 'alive', version: '0.10.0' },
+    { node: 'c2', status: 'alive', version: '0.11.0' },
     { node: 'c3', status: 'left', version: '0.9.0' },
   ];
   expect(await check(servers, 's1', clients)).toEqual([
     1,
-    expect.stringContaining('would refuse c1 (0.9.0). Upgrade every member to 0.10.0 first'),
-  ]);
-});
-
-test('reports servers that would not start with default-deny ACLs and an open RPC port', async () => {
-  const servers = three().map((each) => ({ ...each, version: '0.10.0' }));
-  const DebugConfig = { ACLsEnabled: true, ACLDefaultPolicy: 'deny', RPCBindAddr: 'tcp://0.0.0.0:8300' };
-  const withSelf = (changes, name = 's2') =>
-    check(servers, name, [], { body: { Config: { Server: true }, DebugConfig, ...changes } });
-  expect(await withSelf({})).toEqual([1, expect.stringContaining('Set encrypt_verify_incoming = false')]);
-  expect((await withSelf({}, '-unverified-peers'))[0]).toBe(0);
-  for (const safe of [
-    { Stats: { serf_lan: { encrypted: 'true' } } },
-    { DebugConfig: { ...DebugConfig, TLS: { InternalRPC: { VerifyIncoming: true } } } },
-    { DebugConfig: { ...DebugConfig, RPCBindAddr: 'tcp://127.0.0.1:8300' } },
-    { DebugConfig: { ...DebugConfig, ACLDefaultPolicy: 'allow' } },
-  ])
-    expect(await withSelf(safe)).toEqual([0, 's2 may be stopped now\n']);
-  expect(await check(servers, 's2', [], { status: 403, body: 'Permission denied' })).toEqual([
-    0,
-    expect.stringContaining('Could not check'),
+    expect.stringContaining('would refuse c1 (0.10.0). Upgrade every member to 0.11.0 first'),
   ]);
 });

@@ -1,25 +1,14 @@
 /** `upgrade check`: checks whether a server can be stopped during a rolling upgrade. */
 
-import { RequestError } from '../../../shared/client/transport.ts';
 import { someOf } from '../../../shared/consumers/describe.ts';
 import { pause } from '../../../shared/env.ts';
-import { messageOf } from '../../../shared/errors.ts';
-import { UNKNOWN_HEALTH_PATH } from '../../../shared/health/unknown-health.ts';
 import { POOL_PATH } from '../../../shared/model/api/support.ts';
-import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
 import { levelOfRelease, MIN_PEER_LEVEL, UPGRADE_STEP } from '../../../shared/wire/protocol-level.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
-import type { CliIo } from '../../cli-runtime/io.ts';
 import { printableLine } from '../../cli-runtime/table.ts';
-import {
-  OPEN_PORT_PROBLEM,
-  OPEN_PORT_REMEDY,
-  type ReportedSecurity,
-  reportsOpenPort,
-} from '../../config/open-rpc-port.ts';
 import { clientCommand } from '../client-command.ts';
-import { bool, type CommandGroup } from '../command.ts';
+import type { CommandGroup } from '../command.ts';
 
 interface PoolAgent {
   readonly id: string;
@@ -59,45 +48,6 @@ async function serversNow(client: ApiClient): Promise<readonly Server[]> {
   }));
 }
 
-/** Servers before level 10 replicate over an open RPC port, and would not start after the upgrade. */
-async function openPortObstacles(
-  client: ApiClient,
-  servers: readonly Server[],
-  io: CliIo,
-): Promise<string[]> {
-  if (servers.length < 2 || servers.every(({ version }) => levelOfRelease(version) >= 10)) return [];
-  const isOpen = await client
-    .get<ReportedSecurity>('/v1/agent/self')
-    .then(reportsOpenPort, (error: unknown) => {
-      if (!(error instanceof RequestError && error.status === 403)) throw error;
-      return undefined;
-    });
-  if (isOpen === undefined)
-    io.err(
-      "Could not check that the servers have a gossip key or verify certificates, which default-deny ACLs require. Run this against a server, with 'agent:read'.\n",
-    );
-  if (!isOpen) return [];
-  return [
-    `an upgraded server would not start: ${OPEN_PORT_PROBLEM}. ${OPEN_PORT_REMEDY}. Running servers do not report encrypt_verify_incoming, so pass -unverified-peers once all have it`,
-  ];
-}
-
-/** Agents before 0.11.0 keep the last status of a check whose file was deleted. It does not stop a server's upgrade. */
-async function noteLostChecks(client: ApiClient, io: CliIo): Promise<void> {
-  const entries = await client.get<UnknownHealth[]>(UNKNOWN_HEALTH_PATH).catch((error: unknown) => {
-    io.err(`Could not look for checks that have lost their files: ${messageOf(error)}\n`);
-    return [];
-  });
-  const lost = entries.filter(({ Reason }) => Reason === 'check-file');
-  if (lost.length === 0) return;
-  const names = new Set(
-    lost.map(({ Node, Subject }) => `${JSON.stringify(Subject)} on ${JSON.stringify(Node)}`),
-  );
-  io.err(
-    `These checks have lost their files, and become critical when their agent is upgraded. Register them again, or deregister them: ${someOf([...names])}\n`,
-  );
-}
-
 const check = clientCommand({
   synopsis: 'Checks whether a server can be stopped safely',
   usage: `Usage: proconsul upgrade check [options] [SERVER]
@@ -108,16 +58,13 @@ const check = clientCommand({
   and names the next one to upgrade, or else the client agents that remain.
 
   Exits with 0 if it is safe. Otherwise prints the reasons and exits with 1.
-  With ACLs the token needs 'operator:read' and 'node:read', and 'agent:read'
-  to check that the servers authenticate each other.
+  With ACLs the token needs 'operator:read' and 'node:read'.
 
       $ until proconsul upgrade check s2; do sleep 1; done`,
-  flags: {
-    'unverified-peers': bool("Confirm that the servers' files set encrypt_verify_incoming = false."),
-  },
+  flags: {},
   maxArgs: 1,
   failure: 'Error reading the server state',
-  async run({ args: [wanted], client, flags, io }) {
+  async run({ args: [wanted], client, io }) {
     const evaluate = async () => {
       const servers = await serversNow(client);
       const stopped = servers.find(({ ID, Name }) => ID === wanted || Name === wanted);
@@ -131,12 +78,10 @@ const check = clientCommand({
       found = await evaluate();
     }
     const { reasons, servers, stopped } = found;
-    if (!flags['unverified-peers']) reasons.push(...(await openPortObstacles(client, servers, io)));
     if (reasons.length > 0) {
       io.out(`Not now:\n${reasons.map((reason) => `  ${reason}\n`).join('')}`);
       return 1;
     }
-    await noteLostChecks(client, io);
     if (stopped !== undefined) return `${stopped.Name} may be stopped now\n`;
     const next = nextOf(servers, PRODUCT_VERSION);
     if (next !== undefined) return `Any server may be stopped now; next is ${next.Name}\n`;

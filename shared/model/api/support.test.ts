@@ -14,11 +14,8 @@ test.each([
   ['Consul', { [LEADER]: ok('10.0.0.1:8300') }, CONSUL],
   ['Consul without a leader', { [LEADER]: ok('') }, CONSUL],
   ['an older release', { [POOL_PATH]: ok([agent('0.2.0')]) }, { ...PROCONSUL, level: 2 }],
-  [
-    'an upgrade',
-    { [POOL_PATH]: ok([agent('0.2.0'), agent('0.10.3'), agent('0.11.0', 'left')]) },
-    { ...PROCONSUL, level: 9 },
-  ],
+  ['an upgrade', { [POOL_PATH]: ok([agent('0.2.0'), agent('0.11.3')]) }, { ...PROCONSUL, level: 10 }],
+  ['a rollback', { [POOL_PATH]: ok([agent('0.2.0'), agent('0.11.0', 'left')]) }, { ...PROCONSUL, level: 2 }],
   ['a partly hidden pool', { [POOL_PATH]: ok([agent('0.2.0')], true) }, PROCONSUL],
   ['a hidden pool', { [POOL_PATH]: ok([]) }, PROCONSUL],
   ['agents without a version', { [POOL_PATH]: ok([agent(''), null]) }, PROCONSUL],
@@ -34,9 +31,8 @@ test.each([
 
 test.each([
   ['0.1.0', 2],
-  ['0.9.3', 2],
-  ['0.10.0-rc.1', 9],
-  ['0.10.0', 9],
+  ['0.10.3', 2],
+  ['0.11.0-rc.1', 10],
   ['0.11.0', 10],
 ])('release %s has level %i', (version, level) => {
   expect(levelOfRelease(version)).toBe(level);
@@ -49,7 +45,7 @@ test.each(['0.11.0', '12.0.0', 'dev'])('release %s lacks nothing', (version) => 
 
 test('a request needs the level of its operation', () => {
   const levelOf = (path: string, method = 'GET') => requirementOf(REQUIREMENTS, { method, path })?.level;
-  expect([levelOf('/v1/consumers/a%2Fb'), levelOf('/v1/agent/service/a', 'PATCH')]).toEqual([9, 9]);
+  expect([levelOf('/v1/consumers/a%2Fb'), levelOf('/v1/agent/service/a', 'PATCH')]).toEqual([10, 10]);
   expect([levelOf('/v1/agent/service/a'), levelOf('/v1/kv/v1/history')]).toEqual([undefined, undefined]);
 });
 

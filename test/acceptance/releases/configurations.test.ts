@@ -12,11 +12,6 @@ import { combinedLines, systematicLines } from '../../start-verdicts/command-lin
 import { recordedVerdicts } from '../../start-verdicts/table.ts';
 import { configOf, STARTS } from '../../start-verdicts/verdicts.ts';
 
-/** The warnings, and the settings that are now ignored. */
-const UNCOMPARED = new Set(['warnings', 'blockCrossOrigin', 'httpThreads', 'shareCapacity']);
-/** The last release ran a server instead. */
-const isDevClient = (line) => line.includes('-dev') && /server\W+false/.test(line.join(' '));
-
 test('command lines and files keep their meaning', async () => {
   const { root } = releaseBuild(LAST_RELEASE);
   const modules = ['config', 'flags', 'load'].map((name) => import(join(root, `node/config/${name}.ts`)));
@@ -25,7 +20,7 @@ test('command lines and files keep their meaning', async () => {
     recordedVerdicts().flatMap(({ line, consul }) => (consul === STARTS ? [] : line.join(' '))),
   );
   const lines = [...systematicLines(), ...combinedLines(SEED, 300)].filter(
-    (line) => !mistakes.has(line.join(' ')) && !isDevClient(line),
+    (line) => !mistakes.has(line.join(' ')),
   );
   const accepted = lines.flatMap((line) => {
     try {
@@ -37,7 +32,7 @@ test('command lines and files keep their meaning', async () => {
   });
   expect(accepted.length).toBeGreaterThan(lines.length / 2);
   for (const { line, before } of accepted) {
-    const settings = Object.fromEntries(Object.entries(before).filter(([name]) => !UNCOMPARED.has(name)));
+    const { warnings: _, ...settings } = before;
     expect.soft(configOf(line), line.join(' ')).toMatchObject(settings);
   }
 });

@@ -1,4 +1,4 @@
-/** DNS for a large service works at old and new agents and gateways, at every step of the servers' upgrade from 0.10.0. */
+/** DNS for a large service works at old and new agents and gateways, at every step of the servers' upgrade from the last release. */
 
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
@@ -7,10 +7,12 @@ import { TYPE_A, TYPE_AAAA, TYPE_SRV } from '../../../shared/dns/record-types.ts
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import { EVEN_TAG, lookUp, registerHosts, SERVICE } from '../../large-service.ts';
-import { releaseBuild } from '../../releases.ts';
+import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
+
+const NAMES = [`${EVEN_TAG}.${SERVICE}.service`, `${EVEN_TAG}.query`, `${SERVICE}.service`, 'all.query'];
 
 test('every mix answers, and follows changes', { timeout: 600_000 }, async () => {
-  await using cluster = new LocalCluster({ release: releaseBuild('0.10.0') });
+  await using cluster = new LocalCluster({ release: releaseBuild(LAST_RELEASE) });
   await cluster.add({ servers: 3, clients: 2, hasGateway: false, joinsAll: true });
   const [oldPort, newPort] = await freePorts(2);
   await cluster.gateway('old', { GATEWAY_DNS_LISTEN: `127.0.0.1:${oldPort}` });
@@ -30,10 +32,7 @@ test('every mix answers, and follows changes', { timeout: 600_000 }, async () =>
     const Service = { Service: SERVICE, Address: `2001:db8::${step + 1}`, Tags: [EVEN_TAG] };
     await put('catalog/register', { Node: 'other', Address: '192.0.2.1', Service });
     for (const port of [oldPort, newPort, ...cluster.agents.map(({ ports }) => ports.dns)]) {
-      // A gateway of 0.10.0 cannot read more than 1 MiB, which the tag's half stays below.
-      const isOld = port === oldPort || (port === newPort && step === 0);
-      const names = [`${EVEN_TAG}.${SERVICE}.service`, `${EVEN_TAG}.query`];
-      for (const name of isOld ? names : [...names, `${SERVICE}.service`, 'all.query']) {
+      for (const name of NAMES) {
         const answers = async (type) => (await lookUp(port, `${name}.consul`, type)).answers;
         const place = `${name} at port ${port} after upgrading ${member.name}`;
         expect((await answers(TYPE_A)).length, place).toBeGreaterThan(70);

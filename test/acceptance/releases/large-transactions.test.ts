@@ -1,8 +1,4 @@
-/**
- * A log with transactions whose results exhaust the heap of 0.10.0 opens with that heap, and with 0.10.0's outcomes.
- *
- * @module-tag default-tier
- */
+/** A log with transactions whose results exhaust the heap of 0.10.0 opens with that heap, and with 0.10.0's outcomes. */
 
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';

@@ -6,8 +6,8 @@ import { CURRENT } from '../../../launch/member.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { releaseBuild } from '../../releases.ts';
 
-const OUTDATED = releaseBuild('0.9.0');
-const STEP = 'Upgrade every member to 0.10.0 first, or stop all members and start them with this release';
+const OUTDATED = releaseBuild('0.10.0');
+const STEP = 'Upgrade every member to 0.11.0 first, or stop all members and start them with this release';
 
 const logs = (member, text) => eventually(() => member.process.output().includes(text), text);
 
@@ -20,10 +20,10 @@ test('an outdated server receives no entry, and rejoins once it is upgraded', as
   for (const server of [first, second]) await server.run(CURRENT, 'SIGKILL');
   await eventually(() => cluster.call(first, 'kv/after', 1));
 
-  await logs(first, `Refusing server server3: it runs a release before 0.10.0. ${STEP}`);
+  await logs(first, `Refusing server server3: it runs a release before 0.11.0. ${STEP}`);
   expect(await cluster.cli(first, ['upgrade', 'check'], CURRENT)).toEqual({
     code: 1,
-    output: expect.stringContaining(`would refuse server3 (0.9.0). ${STEP}`),
+    output: expect.stringContaining(`would refuse server3 (0.10.0). ${STEP}`),
   });
   // The entry that raises the level would end it.
   expect(await cluster.call(outdated, 'kv/?keys&stale')).toEqual(['before']);
@@ -41,7 +41,7 @@ test('an outdated client agent is refused, and its floating services move away',
   expect(await nodeOf('before')).toBe('client1');
   for (const member of [gateway, server]) await member.run(CURRENT);
 
-  await logs(server, `Refusing the agent at ${client.address}: it runs a release before 0.10.0. ${STEP}`);
+  await logs(server, `Refusing the agent at ${client.address}: it runs a release before 0.11.0. ${STEP}`);
   await expect.poll(() => nodeOf('before')).toBe('server1');
   await register('after');
   expect(await nodeOf('after')).toBe('server1');

@@ -1,10 +1,7 @@
-/** No way of writing makes an instance larger than the servers take, and a stored one fails no discovery. */
+/** No way of writing makes an instance larger than the servers take. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
-import { CURRENT } from '../../../launch/member.ts';
-import { eventually } from '../../../shared/testing/eventually.ts';
-import { releaseBuild } from '../../releases.ts';
 
 const many = (count, item) => Array.from({ length: count }, (_, i) => item(i));
 const tags = (count) => many(count, (i) => `${i}`.padStart(20, 't'));
@@ -70,28 +67,4 @@ describe('a cluster', () => {
     const failed = { ...check(0), Status: 'critical', Output: 'x'.repeat(100_000) };
     expect((await put('txn', [{ Check: { Verb: 'set', Check: failed } }]))[0]).toBe(200);
   });
-});
-
-test('an oversized instance of 0.10.0 keeps running, and is discovered with the others', async () => {
-  await using cluster = await startCluster({ servers: 1, release: releaseBuild('0.10.0') });
-  const gateway = cluster.firstGateway;
-  const large = service('large', 1000, 200);
-  for (const each of [large, service('small', 1, 1)])
-    await cluster.call(gateway, 'agent/service/register', each);
-  for (const member of [...cluster.agents, gateway]) await member.run(CURRENT);
-  await cluster.waitUntilReady();
-
-  const targets = await cluster.call(gateway, 'prometheus/sd?service=large&service=small');
-  expect(targets.map(({ labels }) => labels.__meta_consul_service)).toEqual(['large', 'small']);
-  expect(await (await cluster.fetch(gateway, 'prometheus/health')).text()).toContain('"small"');
-  const headers = { 'X-Consul-Token': cluster.token };
-  const dns = await (await fetch(`${gateway.url}/resolve?name=large.service.consul`, { headers })).json();
-  expect(dns.Answer).toMatchObject([{ data: '10.0.0.5' }]);
-
-  expect(await send(cluster, gateway, 'agent/service/register', large)).toEqual([200, '']);
-  expect(await send(cluster, gateway, 'agent/service/register', service('large', 1000, 201))).toEqual(
-    TOO_LARGE,
-  );
-  expect(await send(cluster, gateway, 'agent/check/fail/service:large:1')).toEqual([200, '']);
-  await eventually(async () => (await cluster.call(gateway, 'health/service/large?passing')).length === 0);
 });

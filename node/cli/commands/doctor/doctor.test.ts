@@ -599,7 +599,7 @@ describe('doctor', () => {
       'internal/proconsul/broken-links',
       500,
       "rpc: can't find method",
-      'links between agents (this needs Proconsul 0.10.0 or later on the agent and on every server)',
+      'links between agents (this needs Proconsul 0.11.0 or later on the agent and on every server)',
     ],
     ['internal/ui/outages', 404, '', 'the health of services (Unexpected response code: 404 ())'],
   ])('names the check that a cluster without %s rules out', async (path, status, body, what) => {

@@ -22,11 +22,11 @@ const names = (hosts) => hosts.map(({ name }) => name).join(' ');
 const SCRIPT = { ScriptArgs: ['true'] };
 
 test('an agent that the servers refuse as outdated gets no service', () => {
-  const members = ['8', '9'].map((pc_level) =>
+  const members = ['9', '10'].map((pc_level) =>
     fakeMember(`c${pc_level}`, { dc: 'dc1', pc_level, pc_http: '127.0.0.1:1' }),
   );
   const hosts = hostsOf(members, { datacenter: 'dc1' }, new Harness().store.tables);
-  expect(names(successors(on('gone'), hosts))).toBe('c9');
+  expect(names(successors(on('gone'), hosts))).toBe('c10');
 });
 
 test('a service leaves a server for a client agent, and then stays', () => {
