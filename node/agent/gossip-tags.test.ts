@@ -24,7 +24,7 @@ test("a server advertises Consul's server tags and its HTTP address", () => {
     pc_http: '10.0.0.1:8500',
     pc_version: PRODUCT_VERSION,
     port: '8300',
-    pc_level: '10',
+    pc_level: '11',
     raft_vsn: '3',
     role: 'consul',
     segment: '',

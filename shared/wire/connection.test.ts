@@ -110,7 +110,7 @@ describe('requests', () => {
     expect(dialler.connection.isHandshakeComplete).toBe(false);
     acceptor.connection.start(far);
     expect(await early).toMatchObject({ status: 200, head: 'early' });
-    expect(received).toEqual({ ...HELLO, level: 10 });
+    expect(received).toEqual({ ...HELLO, level: 11 });
   });
 
   test('and responses of any size are multiplexed', async () => {

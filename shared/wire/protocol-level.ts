@@ -3,6 +3,7 @@
 /** The first release of each level that a peer may have. */
 export const FIRST_RELEASE = {
   10: '0.11.0',
+  11: '0.12.0',
 } as const;
 
 export type ProtocolLevel = keyof typeof FIRST_RELEASE;
@@ -14,7 +15,7 @@ export const BASE_LEVEL = 2;
 export const MIN_PEER_LEVEL: ProtocolLevel = 10;
 
 /** The highest level that this release supports. */
-export const SUPPORTED_LEVEL: ProtocolLevel = 10;
+export const SUPPORTED_LEVEL: ProtocolLevel = 11;
 
 /** The level of an agent with this version, or `BASE_LEVEL` if it is too old for a peer. A version that is no release number counts as the current one. */
 export function levelOfRelease(version: string): number {

@@ -34,6 +34,7 @@ test.each([
   ['0.10.3', 2],
   ['0.11.0-rc.1', 10],
   ['0.11.0', 10],
+  ['0.12.0', 11],
 ])('release %s has level %i', (version, level) => {
   expect(levelOfRelease(version)).toBe(level);
 });
