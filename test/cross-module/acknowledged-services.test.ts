@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { registerRequest } from '../../node/agent/anti-entropy/messages.ts';
-import { prepareService } from '../../node/agent/local/prepare.ts';
+import { prepareService } from '../../node/definitions/prepare.ts';
 import { catalogRegister } from '../../node/rpc/endpoints.ts';
 import { MAX_REQUEST_BYTES, packRequest, requestOf, unpackRequest } from '../../node/rpc/messages.ts';
 import { Harness } from '../../node/server/testing/harness.ts';

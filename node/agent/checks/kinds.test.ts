@@ -6,7 +6,8 @@ import { realEnv } from '../../../shared/env.ts';
 import { checkKind } from '../../../shared/instances/check-kinds.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { isPosix } from '../../../shared/testing/platform.ts';
-import { checkDefinitionProblem, createProbe } from './kinds.ts';
+import { checkDefinitionProblem } from '../../definitions/check-validation.ts';
+import { createProbe } from './kinds.ts';
 
 const define = (fields: CheckDefinition): CheckDefinition => fields;
 

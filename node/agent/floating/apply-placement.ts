@@ -14,9 +14,9 @@ import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService, TtlWait } from '../../../shared/model/floating.ts';
+import { requirePermitted } from '../../definitions/prepare.ts';
 import { isSameRemoval } from '../checks/redefinition.ts';
 import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
-import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';
 
 export interface PlacementOptions {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { fileNameOf } from '../../definitions/registration.ts';
 import { identifyDamagedChecks, placeholdersFor } from './damaged-checks.ts';
-import { fileNameOf } from './registration.ts';
 
 test.each([false, true])('the placeholder of a check is critical (its file is missing: %s)', (isLost) => {
   const [{ check }] = placeholdersFor([{ file: 'checks/1', label: ['up', 'web'], isLost }], new Map());

@@ -4,8 +4,8 @@
  */
 
 import { withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
+import type { PreparedService } from '../../definitions/prepare.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from './local-state.ts';
-import type { PreparedService } from './prepare.ts';
 
 /** @param parts the edited service and its sidecar, with the editor's token */
 export function withFormerTokens(state: LocalState, parts: readonly PreparedService[]): PreparedService[] {

@@ -3,9 +3,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ANY_KEY, NO_KEY } from '../../../shared/catalog/meta-keys.ts';
 import type { Config } from '../../config/config.ts';
+import {
+  type PrepareContext,
+  type PreparedService,
+  prepareCheck,
+  prepareService,
+} from '../../definitions/prepare.ts';
+import type { BuiltCheck } from '../../definitions/registration.ts';
 import { type CheckRecord, LocalState, type ServiceRecord } from './local-state.ts';
-import { type PrepareContext, type PreparedService, prepareCheck, prepareService } from './prepare.ts';
-import type { BuiltCheck } from './registration.ts';
 import type { Definitions } from './types.ts';
 
 export interface WantedDefinitions {

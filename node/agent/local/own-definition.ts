@@ -5,8 +5,8 @@ import { ConsulError, serviceModified } from '../../../shared/errors.ts';
 import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { healthSummary, storedDefinition } from '../../../shared/instances/stored-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
+import { sidecarIdOf } from '../../definitions/sidecar.ts';
 import type { LocalState, ServiceRecord } from './local-state.ts';
-import { sidecarIdOf } from './sidecar.ts';
 
 /** Returns undefined for an unknown or floating service, and for a sidecar. */
 export function ownDefinition(

@@ -18,13 +18,13 @@ import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/d
 import { reportedMode, withSlashes } from '../../../shared/testing/platform.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { fileNameOf } from '../../definitions/registration.ts';
 import { Manifest } from '../manifest/manifest.ts';
 import { createLocalAgent } from '../registrar/local-agent.ts';
 import type { LocalAgent } from '../registrar/types.ts';
 import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { DefinitionFiles, readFolder } from './definition-files.ts';
 import { createPersistence } from './persistence.ts';
-import { fileNameOf } from './registration.ts';
 import type { Definitions, LocalAgentOptions } from './types.ts';
 
 const API = { source: 'api', replaceExistingChecks: false } as const;

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { fileNameOf } from '../../definitions/registration.ts';
 import type { Label } from '../manifest/format.ts';
 import type { Manifest } from '../manifest/manifest.ts';
 import type { DamagedCheck } from './damaged-checks.ts';
@@ -19,7 +20,6 @@ import {
   encodeTtlState,
   type TtlState,
 } from './persisted-form.ts';
-import { fileNameOf } from './registration.ts';
 
 export interface Persistence {
   /** Each resolves when it is on disk and rejects with the file system's error. */

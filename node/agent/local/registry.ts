@@ -5,6 +5,8 @@ import { formatDurationMs, NS_PER_MS } from '../../../shared/formats/durations.t
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { DefinitionSource } from '../../../shared/model/definitions.ts';
 import { explainsFailures } from '../../../shared/model/instance-state.ts';
+import { type PrepareContext, type PreparedService, requirePermitted } from '../../definitions/prepare.ts';
+import type { BuiltCheck } from '../../definitions/registration.ts';
 import { outputLimit } from '../checks/kinds.ts';
 import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { MIN_DEREGISTER_AFTER_MS } from '../checks/reaper.ts';
@@ -23,8 +25,6 @@ import { type CheckRecord, type LocalPlacement, LocalState, type ServiceRecord }
 import { endOf } from './maintenance.ts';
 import type { TtlState } from './persisted-form.ts';
 import { createPersistence, NO_PERSISTENCE, type Persisted, type Persistence } from './persistence.ts';
-import { type PrepareContext, type PreparedService, requirePermitted } from './prepare.ts';
-import type { BuiltCheck } from './registration.ts';
 import type { Definitions, LocalAgentOptions } from './types.ts';
 import type { Unsynced } from './unsynced.ts';
 

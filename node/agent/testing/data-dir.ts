@@ -2,6 +2,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileNameOf } from '../../definitions/registration.ts';
 import { encodePeers } from '../../raft/core/configuration.ts';
 import { asIndex, asNodeId, asTerm, type LogEntry } from '../../raft/core/entry.ts';
 import { createSnapshotStore } from '../../raft/snapshots/snapshot-store.ts';
@@ -13,7 +14,6 @@ import { Wal } from '../../raft/wal/wal.ts';
 import { encodeCommand } from '../../server/commands/commands.ts';
 import { createStateMachine } from '../../server/writes/fsm.ts';
 import { Store } from '../../state/store.ts';
-import { fileNameOf } from '../local/registration.ts';
 
 export const SERVER_IDS = [
   'adf4238a-882b-9ddc-4a9d-5b6758e4159e',

@@ -25,9 +25,9 @@ import {
   encodeTtlState,
   type TtlState,
 } from '../../agent/local/persisted-form.ts';
-import { requirePermitted } from '../../agent/local/prepare.ts';
-import { fileNameOf } from '../../agent/local/registration.ts';
 import { MANIFEST_FILE } from '../../agent/manifest/format.ts';
+import { requirePermitted } from '../../definitions/prepare.ts';
+import { fileNameOf } from '../../definitions/registration.ts';
 import { forRelease } from './consul-release.ts';
 import { isRoot, withStandardUmask } from './machine-account.ts';
 import { GENERATED_FILE, type NextConfig } from './machine-config.ts';

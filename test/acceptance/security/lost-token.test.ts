@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../../launch/member.ts';
-import { fileNameOf } from '../../../node/agent/local/registration.ts';
+import { fileNameOf } from '../../../node/definitions/registration.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from '../../e2e/browser.ts';

@@ -1,10 +1,10 @@
 /** Expands a service's `connect.sidecar_service` into a separate service definition. */
 
-import { badRequest } from '../../../shared/errors.ts';
-import { isEmptyJson } from '../../../shared/formats/json.ts';
-import { defaultSidecarChecks } from '../../../shared/instances/canonical-definition.ts';
-import { EMPTY_PROXY, type Service, type ServiceProxy } from '../../../shared/model/catalog.ts';
-import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { badRequest } from '../../shared/errors.ts';
+import { isEmptyJson } from '../../shared/formats/json.ts';
+import { defaultSidecarChecks } from '../../shared/instances/canonical-definition.ts';
+import { EMPTY_PROXY, type Service, type ServiceProxy } from '../../shared/model/catalog.ts';
+import { checksOf, type ServiceDefinition } from '../../shared/model/definitions.ts';
 import { serviceIdOf } from './registration.ts';
 
 export interface SidecarPorts {

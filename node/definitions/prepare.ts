@@ -1,15 +1,11 @@
 /** Validates definitions and builds their records before any state changes. */
 
-import type { AdmitsKey } from '../../../shared/catalog/meta-keys.ts';
-import { ConsulError, notFound, refused } from '../../../shared/errors.ts';
-import { isScript } from '../../../shared/instances/check-kinds.ts';
-import type { Service } from '../../../shared/model/catalog.ts';
-import type {
-  CheckDefinition,
-  DefinitionSource,
-  ServiceDefinition,
-} from '../../../shared/model/definitions.ts';
-import { checkDefinitionProblem } from '../checks/kinds.ts';
+import type { AdmitsKey } from '../../shared/catalog/meta-keys.ts';
+import { ConsulError, notFound, refused } from '../../shared/errors.ts';
+import { isScript } from '../../shared/instances/check-kinds.ts';
+import type { Service } from '../../shared/model/catalog.ts';
+import type { CheckDefinition, DefinitionSource, ServiceDefinition } from '../../shared/model/definitions.ts';
+import { checkDefinitionProblem } from './check-validation.ts';
 import { type BuiltCheck, toOwnCheck, toService, toServiceChecks } from './registration.ts';
 import {
   assertValidProxy,

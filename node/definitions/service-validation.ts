@@ -1,14 +1,14 @@
 /** Validates service definitions in Consul's order and with its messages. */
 
 import { isIPv4, isIPv6 } from 'node:net';
-import { type AdmitsKey, extendedKeys, keyRefusalIn, NO_KEY } from '../../../shared/catalog/meta-keys.ts';
-import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
-import { portsProblem } from '../../../shared/catalog/service-ports.ts';
-import { weightsProblem } from '../../../shared/catalog/weights.ts';
-import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
-import { fieldsProblem, serviceMetaProblem } from '../../../shared/instances/service-fields.ts';
-import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { assertValidCheck } from '../checks/kinds.ts';
+import { type AdmitsKey, extendedKeys, keyRefusalIn, NO_KEY } from '../../shared/catalog/meta-keys.ts';
+import { instanceMetaProblem } from '../../shared/catalog/metadata.ts';
+import { portsProblem } from '../../shared/catalog/service-ports.ts';
+import { weightsProblem } from '../../shared/catalog/weights.ts';
+import { badRequest, ConsulError, refused } from '../../shared/errors.ts';
+import { fieldsProblem, serviceMetaProblem } from '../../shared/instances/service-fields.ts';
+import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../shared/model/definitions.ts';
+import { assertValidCheck } from './check-validation.ts';
 
 const STATUSES: ReadonlySet<string> = new Set(['passing', 'warning', 'critical']);
 const GATEWAY_KINDS: ReadonlySet<string> = new Set([

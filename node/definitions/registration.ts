@@ -2,9 +2,9 @@
 
 import { createHash } from 'node:crypto';
 import { isIPv4, isIPv6 } from 'node:net';
-import { defaultPort } from '../../../shared/catalog/service-ports.ts';
-import { formatDurationNs } from '../../../shared/formats/durations.ts';
-import { checkKind } from '../../../shared/instances/check-kinds.ts';
+import { defaultPort } from '../../shared/catalog/service-ports.ts';
+import { formatDurationNs } from '../../shared/formats/durations.ts';
+import { checkKind } from '../../shared/instances/check-kinds.ts';
 import {
   BLANK_CHECK,
   EMPTY_PROXY,
@@ -13,8 +13,8 @@ import {
   type Service,
   type ServiceAddress,
   type ServiceProxy,
-} from '../../../shared/model/catalog.ts';
-import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+} from '../../shared/model/catalog.ts';
+import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../shared/model/definitions.ts';
 
 const NEW_CHECK: HealthCheck = { ...BLANK_CHECK, ...NO_INDEXES };
 
