@@ -23,6 +23,8 @@ const requirementsPlugin: NonNullable<Options['esbuildPlugins']>[number] = {
     })),
 };
 
+/** tsup bundles only development dependencies by itself. These are listed as dependencies so that audits see them. */
+const ALWAYS_BUNDLED = ['@exodus/bytes', 'eventsource-parser', 'ioredis-mock', 'tinyqueue'];
 const shared = {
   format: 'esm',
   target: 'node22',
@@ -32,6 +34,7 @@ const shared = {
   clean: false,
   // Some built-in modules can be imported only with the `node:` prefix.
   removeNodeProtocol: false,
+  noExternal: ALWAYS_BUNDLED,
   esbuildPlugins: [noticesPlugin],
 } satisfies Options;
 
@@ -111,6 +114,7 @@ const program = {
 } satisfies Options;
 /** Libraries that are bundled into the programs, because resolving their files takes longer than running them. */
 const AGENT_LIBRARIES = [
+  ...ALWAYS_BUNDLED,
   '@noble/hashes',
   '@peculiar/asn1-schema',
   '@peculiar/asn1-x509',
@@ -120,10 +124,10 @@ const AGENT_LIBRARIES = [
   'lru-cache',
 ];
 const GATEWAY_LIBRARIES = [
+  ...ALWAYS_BUNDLED,
   '@hono/node-server',
   '@noble/hashes',
   'hono',
-  'ioredis-mock',
   /^ioredis\/built/,
   'lru-cache',
   'undici',
@@ -207,8 +211,8 @@ export default defineConfig([
     platform: 'node',
     format: 'cjs',
     sourcemap: false,
-    // Published only as ES modules.
-    noExternal: ['@noble/hashes'],
+    // @noble/hashes is published only as ES modules.
+    noExternal: [...ALWAYS_BUNDLED, '@noble/hashes'],
     define: embeddedUi,
     onSuccess: () => writeFile('dist/gateway-library/cjs/package.json', '{ "type": "commonjs" }\n'),
   },

@@ -33,7 +33,6 @@ interface SystemCalls {
 }
 
 async function systemCalls(): Promise<SystemCalls> {
-  // Prefer the built-in FFI where it is enabled: the single executable cannot load koffi.
   const ffi = process.getBuiltinModule('node:ffi');
   if (ffi !== undefined) {
     const { functions } = ffi.dlopen(null, {
@@ -47,8 +46,13 @@ async function systemCalls(): Promise<SystemCalls> {
       reason: () => 'refused by the system',
     };
   }
-  // Imported lazily because it would add noticeably to startup time.
-  const { default: koffi } = await import('koffi');
+  // An optional peer dependency, for the Node.js versions without FFI.
+  const { default: koffi } = await import('koffi').catch((cause: unknown) => {
+    throw new Error(
+      `Node.js ${process.versions.node} cannot send Unix datagrams: use the current Node.js 26, or install the npm package koffi beside proconsul`,
+      { cause },
+    );
+  });
   const system = koffi.load(null);
   return {
     socket: system.func('int socket(int domain, int type, int protocol)'),

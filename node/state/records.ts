@@ -84,8 +84,8 @@ export interface SessionOwner {
 
 export interface PreparedQueryRecord {
   readonly query: PreparedQuery;
-  /** Undefined unless the query is a template. */
-  readonly render: RenderTemplate | undefined;
+  /** Undefined unless the query is a template. One whose pattern no longer compiles is unusable, and matches no name. */
+  readonly render: RenderTemplate | 'unusable' | undefined;
 }
 
 /** @param name the requested name */

@@ -91,10 +91,4 @@ describe('one-pass tables', () => {
   test.each(['^\\pL{990}$', '\\pL{990}$', '[\\pL\\pN]{990}'])('39 times %s is refused', (source) => {
     expect(() => compileFilter(Node, filterOf(source, 39))).toThrow('too large together');
   });
-
-  test('a new template cannot get them through nesting, and a stored one still loads', () => {
-    const source = `^${'(?:'.repeat(998)}a${'){1}'.repeat(998)}b?$`;
-    expect(() => refuseCostlyGroups(source)).toThrow('nests too deeply');
-    expect(compileGroups(source)('ab')).toEqual(['ab']);
-  });
 });

@@ -1,15 +1,8 @@
 import * as fc from 'fast-check';
-import { RE2JS } from 're2js-templates';
+import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
 import { syntaxError } from './pattern.ts';
-import { compileGroups, refuseCostlyGroups } from './template-pattern.ts';
-
-test('a template may nest deeper than a filter', () => {
-  const source = `^${'(?:a'.repeat(300)}(b)${')?'.repeat(300)}$`;
-  const name = `${'a'.repeat(300)}b`;
-  refuseCostlyGroups(source);
-  expect(compileGroups(source)(name)).toEqual([name, 'b']);
-});
+import { compileGroups } from './template-pattern.ts';
 
 test('the size limit applies to the pattern as it was written', () => {
   const ofSize = (instructions) => `${'a{1000}'.repeat(4)}a{${instructions - 4002}}`;

@@ -1,11 +1,6 @@
-/**
- * The regular expressions of query templates. Servers compile them when they apply the log or load a snapshot, so the
- * accepted set is part of the stored format. They therefore use a fixed version of re2js: later ones refuse deep nesting.
- *
- * Do not update the alias `re2js-templates`.
- */
+/** The regular expressions of query templates, which capture groups. */
 
-import { RE2JS, RE2JSSyntaxException } from 're2js-templates';
+import { RE2JS, RE2JSSyntaxException } from 're2js';
 import {
   MAX_INSTRUCTIONS,
   MAX_SOURCE_LENGTH,
@@ -19,18 +14,16 @@ const MAX_GROUPS = 32;
 /** Capture groups are only applied to names, so longer inputs never match. */
 const MAX_GROUPED_LENGTH = 1024;
 /**
- * For an anchored program of under 1,000 instructions, the library builds one-pass tables, which can take 12 s. Behind
+ * For an anchored program of under 1,000 instructions, the library builds one-pass tables, which can take 8 MiB. Behind
  * this alternative, which matches nothing, no program is anchored.
  */
 const NO_MATCH_OR = '\\b\\B|';
 
-/**
- * Compiles every pattern that any release has stored. Pass a new one to `refuseCostlyGroups` first.
- *
- * @returns a function that returns the whole match followed by each group ('' for unmatched groups)
- * @throws PatternError
- */
-export function compileGroups(source: string): (text: string) => readonly string[] | undefined {
+/** Returns the whole match followed by each group ('' for unmatched groups). */
+export type Groups = (text: string) => readonly string[] | undefined;
+
+/** Servers call this when they apply the log, so the limits are part of the stored format. @throws PatternError */
+export function compileGroups(source: string): Groups {
   if (source.length > MAX_SOURCE_LENGTH) throw tooLarge(source);
   const unanchored = compiled(NO_MATCH_OR + source);
   // The alternative must change no error and count against no limit. Near the size limit, no tables are built.

@@ -172,6 +172,42 @@ describe('a name', () => {
   });
 });
 
+describe('a log entry with a template has the outcome that it had in 0.11.0', () => {
+  const nested = (inner, open = '(?:', depth = 300) => `${open.repeat(depth)}${inner}${')?'.repeat(depth)}`;
+  const template = (Regexp) => preparedQuery('geo-', { ID: UNKNOWN_ID, Template: { ...TEMPLATE, Regexp } });
+  const replay = (Regexp) => {
+    try {
+      harness.apply({ type: 'query-set', query: template(Regexp) });
+    } catch (error) {
+      expect(error.message).toContain('Bad Regexp');
+    }
+    return harness.value(preparedQueryList, {}).length === 1 ? 'stored' : 'refused';
+  };
+
+  it.each([
+    ['deep groups', nested('(a)'), 'stored'],
+    ['deep groups around literal parentheses', nested('[(]\\(\\Q(\\E(?i)(?P<n>a)'), 'stored'],
+    ['deep groups that are not closed', '(?:'.repeat(300), 'refused'],
+    ['deep groups around a mistake', nested('*a'), 'refused'],
+    ['too many deep captures', nested('a', '('), 'refused'],
+    ['[:] within a class', '[^[:]', 'refused'],
+    ['[:] as a class, or escaped', '[:][\\[:]', 'stored'],
+  ])('%s', (_, source, outcome) => {
+    expect(replay(source)).toBe(outcome);
+  });
+
+  it('and one that no longer compiles matches no name, survives a restart and can be replaced', async () => {
+    replay(nested('(a)'));
+    await harness.machine.restore(streamOf(await harness.snapshot()));
+    expect(harness.value(preparedQueryList, {})).toMatchObject([{ Template: { Regexp: nested('(a)') } }]);
+    for (const name of ['geo-', 'geo-a']) expect(() => explain(name)).toThrow('Query not found');
+    const update = (Regexp) => ({ op: 'update', query: template(Regexp) });
+    expect(harness.refusal(preparedQueryApply, update(nested('(b)')))).toContain('nests too deeply');
+    harness.write(preparedQueryApply, update('(a)'));
+    expect(explain('geo-a').Name).toBe('geo-');
+  });
+});
+
 describe('an execution', () => {
   const instances: readonly (readonly [string, string, string, string[]])[] = [
     ['a', 'near', 'passing', ['Primary', 'all']],

@@ -14,6 +14,7 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureQuery } from '../undo/capture.ts';
 import { compileTemplate, renderedQuery } from './query-template.ts';
+import { type CompileStored, compileLogged } from './stored-pattern.ts';
 
 const UUID_LENGTH = 36;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -30,11 +31,10 @@ export function setQuery(change: Change, definition: PreparedQueryDefinition): v
   const problem = sessionProblem(tables, definition.Session);
   if (problem !== undefined) throw new Refusal(problem);
   const existing = tables.preparedQueries.get(key);
-  const made = recordOf({
-    ...definition,
-    CreateIndex: existing?.query.CreateIndex ?? index,
-    ModifyIndex: index,
-  });
+  const made = recordOf(
+    { ...definition, CreateIndex: existing?.query.CreateIndex ?? index, ModifyIndex: index },
+    compileLogged,
+  );
   if (existing !== undefined) {
     captureQuery(change, existing.query, made.query);
     unindex(tables, existing.query);
@@ -84,14 +84,14 @@ export function storeQuery(tables: Tables, record: PreparedQueryRecord): void {
  *
  * @throws Refusal if the template is invalid
  */
-export function recordOf(query: PreparedQuery): PreparedQueryRecord {
+export function recordOf(query: PreparedQuery, compile: CompileStored): PreparedQueryRecord {
   const owned = internBySchema(PreparedQuery, query);
-  return { query: owned, render: isTemplate(owned) ? compiled(owned) : undefined };
+  return { query: owned, render: isTemplate(owned) ? compiled(owned, compile) : undefined };
 }
 
-function compiled(query: PreparedQuery): RenderTemplate {
+function compiled(query: PreparedQuery, compile: CompileStored): RenderTemplate | 'unusable' {
   try {
-    return compileTemplate(query);
+    return compileTemplate(query, compile);
   } catch (thrown) {
     if (thrown instanceof Refusal) throw new Refusal(`failed compiling template: ${thrown.message}`);
     throw thrown;
@@ -168,8 +168,10 @@ export function resolveQuery(tables: Tables, nameOrId: string): PreparedQuery | 
     throw new Refusal('prepared query templates can only be resolved up by name, not by ID');
   }
   if (byId !== undefined) return byId.query;
-  const found = tables.preparedQueriesByName.get(nameKey(nameOrId)) ?? longestTemplate(tables, nameOrId);
-  if (found?.render === undefined) return found?.query;
+  const named = tables.preparedQueriesByName.get(nameKey(nameOrId));
+  const found =
+    named === undefined || named.render === 'unusable' ? longestTemplate(tables, nameOrId) : named;
+  if (typeof found?.render !== 'function') return found?.query;
   return renderedQuery(found.query, found.render, nameOrId);
 }
 
@@ -179,7 +181,7 @@ function longestTemplate(tables: Tables, name: string): PreparedQueryRecord | un
   let length = -1;
   for (const record of tables.preparedQueryTemplates.values()) {
     const prefix = byteText(record.query.Name.toLowerCase());
-    if (prefix.length <= length || !text.startsWith(prefix)) continue;
+    if (record.render === 'unusable' || prefix.length <= length || !text.startsWith(prefix)) continue;
     longest = record;
     length = prefix.length;
   }

@@ -8,10 +8,11 @@ import {
 } from '../../../shared/model/prepared-query.ts';
 import { isList, isPlainObject, isStruct, type Schema, text } from '../../../shared/model/schema.ts';
 import { PatternError } from '../../lib/filter/pattern.ts';
-import { compileGroups } from '../../lib/filter/template-pattern.ts';
+import type { Groups } from '../../lib/filter/template-pattern.ts';
 import { splitTemplate } from '../../lib/interpolation.ts';
 import { Refusal } from '../change.ts';
 import type { RenderTemplate } from '../records.ts';
+import { type CompileStored, compileLogged } from './stored-pattern.ts';
 
 interface Scope {
   readonly fullName: string;
@@ -28,7 +29,10 @@ const ONLY_TYPE = 'name_prefix_match';
 const MAX_FILLED_LENGTH = 1024 * 1024;
 
 /** @throws Refusal if the template is invalid */
-export function compileTemplate(query: PreparedQueryDefinition): RenderTemplate {
+export function compileTemplate(
+  query: PreparedQueryDefinition,
+  compile: CompileStored = compileLogged,
+): RenderTemplate | 'unusable' {
   const { Name: prefix, Template: template } = query;
   if (template.Type !== ONLY_TYPE) throw new Refusal(`Bad Template.Type '${template.Type}'`);
   let expressions = 0;
@@ -38,7 +42,8 @@ export function compileTemplate(query: PreparedQueryDefinition): RenderTemplate 
     return (scope: Scope) =>
       pieces.map((piece) => (typeof piece === 'string' ? piece : piece(scope))).join('');
   });
-  const groupsOf = template.Regexp === '' ? () => undefined : compileRegexp(template.Regexp);
+  const groupsOf = template.Regexp === '' ? () => undefined : compileRegexp(template.Regexp, compile);
+  if (groupsOf === undefined) return 'unusable';
   return (name) => {
     if (expressions * name.length > MAX_FILLED_LENGTH)
       throw new Refusal('the name is too long for this query template');
@@ -63,9 +68,9 @@ export function renderedQuery(query: PreparedQuery, render: RenderTemplate, name
   };
 }
 
-function compileRegexp(source: string): (text: string) => readonly string[] | undefined {
+function compileRegexp(source: string, compile: CompileStored): Groups | undefined {
   try {
-    return compileGroups(source);
+    return compile(source);
   } catch (thrown) {
     if (thrown instanceof PatternError) throw new Refusal(`Bad Regexp: ${thrown.message}`);
     throw thrown;

@@ -35,6 +35,7 @@ import { storeKey } from '../kv/kv.ts';
 import { decodeKvRow, encodeKvRow } from '../kv/kv-rows.ts';
 import { storeVersions } from '../kv/kv-versions.ts';
 import { recordOf, storeQuery } from '../prepared-queries/prepared-queries.ts';
+import { compileRestored } from '../prepared-queries/stored-pattern.ts';
 import type {
   CoordinateRecord,
   FloatingRecord,
@@ -147,7 +148,7 @@ export const SECTIONS: readonly Section[] = [
     name: 'prepared-queries',
     level: 2,
     rows: (tables) => valuesOf(tables.preparedQueries.snapshot(), ({ query }) => query),
-    load: (tables, row: PreparedQuery) => storeQuery(tables, recordOf(row)),
+    load: (tables, row: PreparedQuery) => storeQuery(tables, recordOf(row, compileRestored)),
   },
   {
     name: 'config-entries',

@@ -58,6 +58,17 @@ it('ships the license of every bundled library, and the client bundles only two 
   expect(new Set(librariesIn('client'))).toEqual(new Set(['@exodus/bytes', 'eventsource-parser']));
 });
 
+it('lists every library that it ships as a production dependency, and installs no FFI library', () => {
+  const root = join(dirname(AGENT_PROGRAM), '../..');
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
+  const notices = readFileSync(join(root, 'dist/THIRD-PARTY-NOTICES.txt'), 'utf8');
+  const shipped = [...notices.matchAll(/=\n(\S+) \d\S* \(/g)].map(([, name]) => name);
+  expect(shipped).toContain('ioredis-mock');
+  // The bundler contributes its shims.
+  expect(shipped.filter((name) => packages[`node_modules/${name}`].dev)).toEqual(['tsup']);
+  expect(packages['node_modules/koffi'].dev).toBe(true);
+});
+
 it("Node accepts the bytecode in the tests' compile cache", () => {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);

@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { startProcess } from '../../../launch/process.ts';
@@ -40,11 +41,37 @@ test.skipIf(process.platform !== 'linux')('script checks do not inherit its vari
   expect(await eventually(async () => (await fetchJson(url)).env.Output || undefined)).toBe('[]\n');
 });
 
-const addresses = [join(folder.path, 'notify'), `@proconsul-test-${process.pid}`];
+const WITHOUT_FFI = ['--no-experimental-ffi'];
 
-test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)(
+test.skipIf(process.platform !== 'linux')(
+  'without FFI and koffi, the error names both remedies',
+  async () => {
+    const hook = join(folder.path, 'without-koffi.cjs');
+    writeFileSync(
+      hook,
+      `require('node:module').registerHooks({ resolve: (name, context, next) => next(name === 'koffi' ? 'absent' : name, context) });`,
+    );
+    const flags = portFlags((await freePorts(1))(0));
+    const agent = startProcess({
+      name: 'silent',
+      args: [...WITHOUT_FFI, '--require', hook, AGENT_PROGRAM, 'agent', '-dev', ...flags],
+      env: { NOTIFY_SOCKET: join(folder.path, 'absent') },
+    });
+    onTestFinished(() => agent.stop('SIGKILL'));
+    await eventually(() => agent.output().includes('Failed to notify'));
+    expect(agent.output()).toContain('use the current Node.js 26, or install the npm package koffi');
+  },
+);
+
+const cases = [
+  [join(folder.path, 'notify'), []],
+  [`@proconsul-test-${process.pid}`, []],
+  [join(folder.path, 'through-koffi'), WITHOUT_FFI],
+];
+
+test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(cases)(
   'sends ready, reloading, watchdog and stopping notifications to %s',
-  async (address) => {
+  async (address, nodeFlags) => {
     const listener = spawn('python3', ['-c', LISTENER, address], { stdio: ['ignore', 'pipe', 'inherit'] });
     let received = '';
     listener.stdout.on('data', (chunk: Buffer) => {
@@ -55,7 +82,7 @@ test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)
     const url = `http://127.0.0.1:${ports.http}`;
     const agent = startProcess({
       name: 'notifying',
-      args: [AGENT_PROGRAM, 'agent', '-dev', ...portFlags(ports)],
+      args: [...nodeFlags, AGENT_PROGRAM, 'agent', '-dev', ...portFlags(ports)],
       env: { NOTIFY_SOCKET: address, WATCHDOG_USEC: '400000' },
     });
     const messages = () =>

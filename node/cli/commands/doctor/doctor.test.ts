@@ -124,6 +124,7 @@ const leaderless = (running, voters) => ({
 
 /** Each case lists exactly the findings it produces. */
 const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, string>>])[] = [
+  [{ unusableTemplates: ['a template'] }, { 'unusable-template': 'a template' }],
   [
     { leader: '', autopilot: undefined },
     { 'no-leader': 'the cluster has no leader and cannot accept writes' },
@@ -404,6 +405,7 @@ describe('doctor', () => {
       'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },
       'GET /v1/catalog/datacenters': { body: ['dc1'] },
+      'GET /v1/query': { body: [] },
       'GET /v1/acl/replication': { body: { Enabled: false } },
       'GET /v1/internal/ui/outages': { body: [] },
       'GET /v1/internal/ui/unknown-health': { body: [] },
@@ -629,6 +631,20 @@ describe('doctor', () => {
       'Warning: consumers-without-instance: "db" has no healthy instance, but is looked up by web',
       'Warning: unknown-service: "paymnets" is not registered (the closest name is "payments"), but is looked up by web',
       'Warning: unknown-service: "xyz" is not registered, but is looked up by unidentified clients',
+    ]);
+  });
+
+  test('reports a stored template that no longer compiles', async () => {
+    const query = (Name, Regexp, Type = 'name_prefix_match') => ({
+      ID: 'id',
+      Name,
+      Template: { Type, Regexp },
+    });
+    const deep = `${'(?:'.repeat(300)}a${')'.repeat(300)}`;
+    const body = [query('deep-', deep), query('geo-', '^geo-(.*)$'), query('plain', '(', '')];
+    const { out } = await runCli(['doctor'], await start(server('n1'), [], { 'GET /v1/query': { body } }));
+    expect(out.match(/^unusable-template.*/gm)).toEqual([
+      'unusable-template: query template "deep-" (id) matches no name',
     ]);
   });
 

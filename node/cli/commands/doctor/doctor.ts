@@ -34,6 +34,7 @@ import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport } from './load.ts';
 import { readOutages } from './outages.ts';
 import { readMistakes, registrationNotes } from './registrations.ts';
+import { readUnusableTemplates } from './templates.ts';
 import { unexamined, unexaminedSettings, verdictOf } from './verdict.ts';
 import type { RaftServer } from './voters.ts';
 
@@ -265,6 +266,8 @@ async function collectFacts(
     leader === ''
       ? undefined
       : await orSkipped('heartbeats and syncers', readUnknownHealth(client, io.clock.nowMs()));
+  const unusableTemplates =
+    leader === '' ? undefined : await orSkipped('query templates', readUnusableTemplates(client));
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const timed = new Set(readings?.clocks.map(({ name }) => name)).add(target.self.Config.NodeName);
   const agents = [target, ...servers.filter((server) => server !== undefined), ...(await clients)];
@@ -294,6 +297,7 @@ async function collectFacts(
       hostBound,
       brokenLinks,
       largeServices: large?.messages,
+      unusableTemplates,
       importer,
       leftBehind,
       downServices: outages && [...outages.down.values()],

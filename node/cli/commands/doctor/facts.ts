@@ -110,6 +110,7 @@ export interface ClusterFacts {
   readonly orphanHolders?: readonly string[] | undefined;
   /** Services that do not fit in a default DNS answer. */
   readonly largeServices?: readonly string[] | undefined;
+  readonly unusableTemplates?: readonly string[] | undefined;
   readonly downServices?: readonly string[] | undefined;
   readonly failingLookups?: FailingLookups | undefined;
   readonly gatewayConditions?: readonly GatewayCondition[] | undefined;

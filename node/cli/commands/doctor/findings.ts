@@ -52,6 +52,7 @@ import {
   SERVER_UNHEALTHY,
 } from './servers.ts';
 import { DISK_FILLING, DISK_FULL, DISK_STALLED, SLOW_DISK, STORAGE_QUOTA } from './storage.ts';
+import { UNUSABLE_TEMPLATE } from './templates.ts';
 
 const ALL: readonly FindingKind[] = [
   NO_SERVERS,
@@ -82,6 +83,7 @@ const ALL: readonly FindingKind[] = [
   ORPHANED_SERVICES,
   FOREIGN_CLUSTER,
   CATALOG_MISMATCH,
+  UNUSABLE_TEMPLATE,
   CHECK_FAILED,
   SCRIPTS_FOR_EVERYBODY,
   OPEN_SERVERS,
