@@ -34,10 +34,7 @@ test.each<[Deployment, Variables, string[]]>([
   ['worker', {}, []],
   ['standalone', { GATEWAY_NODES_CA: 'ca.pem' }, ['GATEWAY_NODES_CA']],
   ['standalone', { GATEWAY_NODES_CA: 'ca.pem', GATEWAY_NODES: 'https://a' }, []],
-  ['standalone', { GATEWAY_LIMIT_HANDSHAKES: 'false' }, ['GATEWAY_LIMIT_HANDSHAKES']],
-  ['standalone', { GATEWAY_COALESCE: 'true', GATEWAY_SHARE_CAPACITY: '1', GATEWAY_TOKN: '' }, []],
-  ['standalone', { GATEWAY_AMBIGUOUS_WRITES: 'warn' }, ['GATEWAY_AMBIGUOUS_WRITES']],
-  ['standalone', { GATEWAY_AMBIGUOUS_WRITES: 'refuse' }, []],
+  ['standalone', { GATEWAY_LOCAL_ONLY: 'true', GATEWAY_TOKN: '' }, ['GATEWAY_LOCAL_ONLY']],
   ['standalone', { GATEWAY_DNS_TOKEN: 't' }, ['GATEWAY_DNS_TOKEN']],
   ['standalone', { GATEWAY_DNS_TOKEN: 't', ...DNS }, []],
   ['standalone', { GATEWAY_ACCESS_LOG_FILE: 'log' }, ['GATEWAY_ACCESS_LOG_FILE']],
@@ -68,7 +65,6 @@ test.each<[Deployment, Variables, string[]]>([
 
 test('a warning names the flag that was used', () => {
   expect(warnedAbout('standalone', {}, ['-dns-recursors=192.0.2.1'])).toEqual(['-dns-recursors']);
-  expect(warnedAbout('standalone', {}, ['-coalesce=false'])).toEqual(['-coalesce']);
 });
 
 test.each([

@@ -3,7 +3,6 @@
 import { DNS_SETTINGS } from '../shared/dns/config.ts';
 import { leavesOf, readTree, valueIn } from '../shared/model/read-tree.ts';
 import {
-  disabledSwitches,
   findSetting,
   type GatewaySettings,
   givenSettings,
@@ -82,7 +81,6 @@ export function settingWarnings(
     .filter(([name, value]) => name.startsWith('GATEWAY_') && value && !INJECTED.test(`${name}=${value}`))
     .filter(([name]) => findSetting(name) === undefined)
     .flatMap(([name]) => warning(name, `there is no such setting.${suggestionFor(name)}`));
-  const ignored = disabledSwitches(variables, args).flatMap(({ source, reason }) => warning(source, reason));
   const obstructed = givenSettings(variables, args).flatMap(({ key, scope, source, value }) => {
     // The library refuses a setting outside its scope.
     const isOutOfScope = scope !== 'all' && (scope === 'worker') !== (deployment === 'worker');
@@ -98,5 +96,5 @@ export function settingWarnings(
         ),
       );
   });
-  return [...unknown, ...ignored, ...obstructed];
+  return [...unknown, ...obstructed];
 }

@@ -378,20 +378,6 @@ const SETTINGS = {
   }),
 };
 
-/** Switches that are accepted and ignored. Each `help` says what is always on. */
-const IGNORED_SWITCHES = [
-  ...Object.entries({
-    GATEWAY_COALESCE: 'identical concurrent reads are always coalesced',
-    GATEWAY_LIMIT_HANDSHAKES: 'concurrent TLS handshakes with an agent are always limited',
-    GATEWAY_LOCAL_ONLY: 'browser requests are always refused unless GATEWAY_CORS_ORIGINS admits their origin',
-    GATEWAY_SHARE_CAPACITY: 'capacity is always shared among callers',
-  }).map(([variable, help]) => setting(variable, { help, type: flag })),
-  setting('GATEWAY_AMBIGUOUS_WRITES', {
-    help: 'ambiguous writes are always refused',
-    type: ['be refuse', (given) => given === 'refuse'],
-  }),
-];
-
 type Value<S> = S extends Setting<infer T> ? T : never;
 export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(typeof SETTINGS)[K]> } & {
   /** The number of processes, if the divided limits above are the share of one. */
@@ -399,7 +385,6 @@ export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(ty
 };
 
 export const ALL_SETTINGS: readonly Setting[] = Object.values(SETTINGS);
-const ACCEPTED_SETTINGS = [...ALL_SETTINGS, ...IGNORED_SWITCHES];
 
 /** The text of `-help`. */
 export function describeSettings(): string {
@@ -414,7 +399,7 @@ export function describeSettings(): string {
 }
 
 export function findSetting(variable: string): Setting | undefined {
-  return ACCEPTED_SETTINGS.find((each) => each.variable === variable);
+  return ALL_SETTINGS.find((each) => each.variable === variable);
 }
 
 /** Former names that do not resemble the current ones. They only improve the suggestion. */
@@ -490,16 +475,6 @@ export function givenSettings(variables: Variables, args: readonly string[]) {
   });
 }
 
-/** The ignored switches that were given a value other than true. */
-export function disabledSwitches(variables: Variables, args: readonly string[]) {
-  const flags = parseFlags(args);
-  return IGNORED_SWITCHES.flatMap((setting) => {
-    const [source, value = ''] = findGiven(setting, variables, flags) ?? [];
-    const [, parse] = setting.type;
-    return source === undefined || parse(value) === true ? [] : [{ source, reason: setting.help }];
-  });
-}
-
 function findGiven(
   { flag, variable }: Pick<Setting, 'flag' | 'variable'>,
   variables: Variables,
@@ -528,7 +503,7 @@ const NO_NODES =
   'No agents are configured. Set -nodes or GATEWAY_NODES to the HTTP address of at least one Consul-compatible agent, such as -nodes=http://127.0.0.1:8501; the others are found through it.';
 
 function parseFlags(args: readonly string[]): Map<string, string> {
-  const known = new Set(ACCEPTED_SETTINGS.map(({ flag }) => flag));
+  const known = new Set(ALL_SETTINGS.map(({ flag }) => flag));
   const flags = new Map<string, string>();
   for (let at = 0; at < args.length; at++) {
     const [, name, inline] = /^--?([a-z][a-z-]*)(?:=(.*))?$/s.exec(args[at] ?? '') ?? [];

@@ -9,7 +9,7 @@ import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
 import type { Route } from '../http/route.ts';
-import { queryValue, splitTarget, withQuery } from '../http/target.ts';
+import { queryValue, splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
@@ -151,16 +151,8 @@ function callAgent(
   request: PoolRequest,
   name: string | undefined,
 ): Promise<UpstreamResponse> {
-  if (request.method === 'PATCH') return routeAgentCall(services, movingChecks(request), name);
   if (durationOf(request) === undefined) return routeAgentCall(services, request, name);
   return sendTimed(services, request, (timed) => routeAgentCall(services, timed, name));
-}
-
-/** An agent of 0.10.0 moves a patched instance's checks only on request. */
-function movingChecks(request: PoolRequest): PoolRequest {
-  const { target } = request;
-  if (queryValue(splitTarget(target).query, 'move-checks') !== undefined) return request;
-  return { ...request, target: withQuery(target, 'move-checks', 'true') };
 }
 
 function routeAgentCall(

@@ -30,7 +30,7 @@ export class Presence {
   report(nowMs: number): HeaderList {
     this.#noteGap(nowMs);
     const upMs = Math.round(nowMs - this.#upSinceMs);
-    // The last number is `GatewayReport.holdingMs`.
+    // Agents of 0.11.0 require a third part.
     return [GATEWAY_HEADER, `${this.#name} ${upMs} ${upMs}`];
   }
 

@@ -99,14 +99,9 @@ export const COMPATIBILITY_SETTINGS = {
     syncCoordinateIntervalMin: text(''),
     syncCoordinateRateTarget: float(''),
   }),
+  // `init` wrote it up to 0.10.0, also into Compose volumes, which nobody edits.
   ...unused('an agent serves requests on one core. Add gateways or gateway processes for more capacity', {
     httpThreads: int('', { file: 'performance.http_threads' }),
-  }),
-  ...unused('capacity is always shared among callers', {
-    shareCapacity: bool('', { file: 'limits.share_capacity', default: true }),
-  }),
-  ...unused('browser requests from other origins are always refused. Admit one with response_headers', {
-    blockCrossOrigin: bool('', { file: 'http_config.block_cross_origin', default: true }),
   }),
   ...unused('there is no peering', {
     peeringEnabled: bool('', { file: 'peering.enabled', default: true }),

@@ -417,11 +417,9 @@ test('warns about an ignored setting and gives the reason', () => {
     raft_protocol: 2,
     connect: { enabled: true, enable_mesh_gateway_wan_federation: true },
     cache: { entry_fetch_rate: 1 },
-    limits: { share_capacity: false },
   };
   expect(build({ ...valid, ...tree }).warnings).toEqual([
     'connect.enable_mesh_gateway_wan_federation has no effect: there is no service mesh',
-    'limits.share_capacity has no effect: capacity is always shared among callers',
     'raft_protocol has no effect: the protocol version is not configurable',
     'enable_syslog has no effect: logs go to standard output and to log_file',
     'cache.entry_fetch_rate has no effect: cache refreshes are not rate-limited',

@@ -3,19 +3,18 @@
  * none.
  */
 
-import { catchMaybe, chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
+import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import type { Random } from '../../shared/env.ts';
 import { type ConsulError, type ErrorCode, toConsulError } from '../../shared/errors.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches, RecordSelection } from '../../shared/model/prepared-query.ts';
-import { isUpgradeRequired } from '../rpc/call-level.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import {
   catalogListDatacenters,
   preparedQueryExecute,
   preparedQueryExecuteRemote,
 } from '../rpc/endpoints.ts';
-import { inOrder, type Records, selectRecords } from '../rpc/query-order.ts';
+import { inOrder, type Records } from '../rpc/query-order.ts';
 
 /** Reads from a datacenter ('' for the local one) with the request's consistency mode and token. */
 export type DatacenterReader = <Args, Result>(
@@ -70,11 +69,10 @@ export function executeQuery(
   random: Random,
 ): MaybePromise<ExecutedQuery> {
   const first = { ...execution, sourceAddress: '' };
-  return chain(readFirst(read, first, random), (found) => {
+  return chain(readFirst(read, first), (found) => {
     // Most queries do not depend on the source address, and omitting it lets all clients share one cached
     // result.
-    const matches =
-      found.wantsSource && execution.sourceAddress !== '' ? readFirst(read, execution, random) : found;
+    const matches = found.wantsSource && execution.sourceAddress !== '' ? readFirst(read, execution) : found;
     return chain(matches, (local) => {
       const datacenter = execution.datacenter || execution.ownDatacenter;
       const executed = executedBy(local, datacenter, execution.limit, random, 0);
@@ -84,34 +82,15 @@ export function executeQuery(
   });
 }
 
-function readFirst(
-  read: DatacenterReader,
-  execution: QueryExecution,
-  random: Random,
-): MaybePromise<QueryMatches> {
+function readFirst(read: DatacenterReader, execution: QueryExecution): MaybePromise<QueryMatches> {
   const { query, connect, near, agentNode, sourceAddress, datacenter } = execution;
-  const args = { query, connect, near, agentNode, sourceAddress };
-  return readSelected(execution, datacenter, random, (more) =>
-    read(preparedQueryExecute, { ...args, ...more }, datacenter),
-  );
+  const args = { query, connect, near, agentNode, sourceAddress, ...recordsIn(datacenter, execution) };
+  return read(preparedQueryExecute, args, datacenter);
 }
 
-/** Lets the servers select the instances, unless they run 0.10.0. */
-function readSelected(
-  { selection, ownDatacenter }: QueryExecution,
-  datacenter: string,
-  random: Random,
-  read: (more: { records?: Records }) => MaybePromise<QueryMatches>,
-): MaybePromise<QueryMatches> {
-  if (selection === undefined) return read({});
-  const records = { selection, datacenter: datacenter || ownDatacenter };
-  return catchMaybe(
-    () => read({ records }),
-    (error) => {
-      if (!isUpgradeRequired(error)) throw error;
-      return chain(read({}), (matches) => selectRecords(matches, records, random));
-    },
-  );
+/** The argument that lets the servers select the instances. */
+function recordsIn(datacenter: string, { selection, ownDatacenter }: QueryExecution): { records?: Records } {
+  return selection === undefined ? {} : { records: { selection, datacenter: datacenter || ownDatacenter } };
 }
 
 function mayFailOver({
@@ -144,12 +123,10 @@ async function failOver(
     if (peer !== '') continue;
     const service = { ...local.service, Peer: '' };
     const { dns } = local;
-    const args = { service, dns, connect: execution.connect };
+    const args = { service, dns, connect: execution.connect, ...recordsIn(datacenter, execution) };
     let remote: QueryMatches;
     try {
-      remote = await readSelected(execution, datacenter, random, (more) =>
-        read(preparedQueryExecuteRemote, { ...args, ...more }, datacenter),
-      );
+      remote = await read(preparedQueryExecuteRemote, args, datacenter);
     } catch (thrown) {
       const error = toConsulError(thrown);
       if (REFUSALS.includes(error.code)) refusal ??= error;

@@ -56,11 +56,7 @@ export const aclTokenExpanded = readEndpoint(
   orNull(struct('', { token: AclToken, policies: listOf(AclPolicy), roles: listOf(AclRole) })),
 );
 export const aclTokenSet = essential(
-  writeEndpoint(
-    'ACL.TokenSet',
-    { token: AclTokenRequest, isNew, cas: optional(int(cas.doc, { level: 10 })) },
-    AclToken,
-  ),
+  writeEndpoint('ACL.TokenSet', { token: AclTokenRequest, isNew, cas: optional(int(cas.doc)) }, AclToken),
 );
 /** An empty `description` keeps the original's. */
 export const aclTokenClone = writeEndpoint(
@@ -149,5 +145,4 @@ export const aclSettings = readEndpoint(
     enableKeyListPolicy: bool(),
     storesTokens: bool('If false, token reads return those of the primary datacenter.'),
   }),
-  10,
 );

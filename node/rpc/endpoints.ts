@@ -38,7 +38,7 @@ import {
   PlacementChanges,
 } from '../../shared/model/floating.ts';
 import { GatewayStatus } from '../../shared/model/gateway-status.ts';
-import { HistoryEntry, HistoryPage, HistoryQuery, HistorySearch } from '../../shared/model/history.ts';
+import { HistoryPage, HistorySearch } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
@@ -382,8 +382,7 @@ export const catalogServiceAtAddress = followable(
 );
 
 /** History entries, newest first. */
-export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));
-export const historySearch = readEndpoint('History.Search', HistorySearch, HistoryPage, 10);
+export const historySearch = readEndpoint('History.Search', HistorySearch, HistoryPage);
 export const undoList = readEndpoint('Undo.List', UndoQuery, listOf(UndoItem));
 export const undoStatusGet = readEndpoint('Undo.Status', { sinceMs: int() }, UndoStatus);
 
@@ -531,11 +530,10 @@ export const preparedQueryList = readEndpoint('PreparedQuery.List', {}, listOf(P
 /** Resolves a name or ID to a query and renders its template. Fails with `not-found`. */
 export const preparedQueryExplain = readEndpoint('PreparedQuery.Explain', { query: text() }, PreparedQuery);
 const records = optional(
-  struct(
-    'Returns only the instances for one DNS answer.',
-    { selection: RecordSelection, datacenter: text() },
-    { level: 10 },
-  ),
+  struct('Returns only the instances for one DNS answer.', {
+    selection: RecordSelection,
+    datacenter: text(),
+  }),
 );
 /** One datacenter's part of an execution, see `executeQuery`. Fails with `not-found`. */
 export const preparedQueryExecute = readEndpoint(

@@ -51,14 +51,14 @@ export type HeartbeatSource = Static<typeof HeartbeatSource>;
 export const HeartbeatPath = struct('The route of the heartbeats of an expired TTL check.', {
   gateway: text('The gateway that delivered the last one. Empty if none has arrived at this agent.'),
   ttlMs: int('', { min: 0 }),
-  wasDisconnected: optional(bool('Ignored, but a leader of 0.10.0 requires it.')),
+  wasDisconnected: optional(bool('Ignored. Agents of 0.11.0 send it.')),
 });
 export type HeartbeatPath = Static<typeof HeartbeatPath>;
 
 export const GatewayReport = struct('What a gateway says about itself when it lists the pool.', {
   name: text(),
   upMs: int('How long it has run and reached the agents without interruption.', { min: 0 }),
-  holdingMs: optional(int('Ignored, but a leader of 0.10.0 requires it.', { min: 0 })),
+  holdingMs: optional(int('Ignored. Agents of 0.11.0 send it.', { min: 0 })),
 });
 export type GatewayReport = Static<typeof GatewayReport>;
 
@@ -146,9 +146,6 @@ export const ExchangeResponse = struct("The leader's messages, sent as soon as t
   epoch: text('Changes with the leader, and when the agent has missed a heartbeat.'),
   tasks: listOf(struct('', { id: int(), task: Task })),
   verdicts: listOf(Verdict),
-  level: optional(
-    int("The cluster's protocol level. Without it, agents of 0.10.0 confirm no crash and hand nothing over."),
-  ),
 });
 export type ExchangeResponse = Static<typeof ExchangeResponse>;
 

@@ -36,9 +36,9 @@ export interface RpcRequest {
   readonly requestId?: string | undefined;
   /** Set on an interruptible write. */
   readonly writer?: Writer | undefined;
-  /** Selects the caller's queue, and grants nothing. Servers before 0.7.0 ignore it. */
+  /** Selects the caller's queue, and grants nothing. */
   readonly clientAddress?: string | undefined;
-  /** See `CallOptions`. Servers before 0.11.0 ignore it. */
+  /** See `CallOptions`. */
   readonly callerAddress?: string | undefined;
   /** Lets the sender fail with `REPLY_DROPPED`. It is not sent. */
   readonly mayDrop?: boolean | undefined;

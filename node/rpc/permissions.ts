@@ -448,7 +448,6 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     },
   },
 
-  historyList: HISTORY,
   historySearch: HISTORY,
   undoList: {
     needs: ({ author, key, kinds, node, service }, facts, accessor) => [

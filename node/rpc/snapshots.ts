@@ -53,7 +53,6 @@ export interface SnapshotAccess {
 }
 
 const NO_BYTES = new Uint8Array(0);
-/** A kind of its own, which servers before 0.8.0 reject. They would ignore a flag. */
 const EXACT_RESTORE = 'restore-exact';
 
 /** A client for the server at `address` (`host:port`). Rejects with its error or a transport error. */
@@ -100,7 +99,7 @@ function snapshotHead({ datacenter, isExact, isForwarded, isStale, kind, token }
   }).toString();
 }
 
-/** Encodes the response head of a restore. Releases before 0.8.0 send an empty one, and ignore it. */
+/** Encodes the response head of a restore. */
 export function restoredHead(warnings: readonly string[]): string {
   return new URLSearchParams(warnings.map((text): [string, string] => ['warning', text])).toString();
 }

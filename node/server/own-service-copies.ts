@@ -14,7 +14,7 @@ import type { Tables } from '../state/tables.ts';
 
 /**
  * The copy would outlast the agent's return, and describe the wrong machine or make every later update ambiguous.
- * The leader decides, because agents and gateways of 0.10.0 pass such a registration on.
+ * The leader decides, because any agent or gateway may pass such a registration on.
  *
  * @throws ConsulError 503
  */

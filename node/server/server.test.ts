@@ -10,7 +10,7 @@ import {
   catalogRegister,
   healthNodeChecks,
   healthServiceNodes,
-  historyList,
+  historySearch,
   type KvApplyArgs,
   kvApply,
   kvGet,
@@ -364,7 +364,13 @@ describe('three servers', () => {
       limit: 100,
     };
     const ask = async (server: Backend, options: ReadOptions) =>
-      (await server.read(historyList, { ...question, kinds: [...question.kinds] }, options)).value;
+      (
+        await server.read(
+          historySearch,
+          { ...question, kinds: [...question.kinds], term: '', cursor: '' },
+          options,
+        )
+      ).value.Entries;
     const entries = await ask(heir.server, CONSISTENT);
     expect(entries.map(({ From, Key, To }) => Key ?? [From, To])).toEqual([
       'after',

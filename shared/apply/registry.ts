@@ -152,13 +152,8 @@ function requestFor(
 }
 
 /** Without a node name, a gateway would apply the request to any or all agents that have the ID. */
-function routingHeaders({ Source, Node, isIdShared }: RegisteredInstance): Record<string, string> {
-  return {
-    ...(Source === 'floating' && {
-      'X-Proconsul-Floating': '1',
-      [ASSIGNED_NODE_HEADER]: encodeURIComponent(Node),
-    }),
-    // Gateways before 0.6.0 know only this header.
-    ...((Source !== 'floating' || isIdShared) && Node !== '' && { 'X-Proconsul-Node': Node }),
-  };
+function routingHeaders({ Source, Node }: RegisteredInstance): Record<string, string> {
+  if (Source === 'floating')
+    return { 'X-Proconsul-Floating': '1', [ASSIGNED_NODE_HEADER]: encodeURIComponent(Node) };
+  return Node === '' ? {} : { 'X-Proconsul-Node': Node };
 }

@@ -224,7 +224,7 @@ export function exchange<T>(
       const { status } = response;
       if (status === 200 || accept.includes(status)) return await readBody(response);
       const error = new RequestError(`${method} ${path}`, status, textOf((await readWhole(response)).bytes));
-      // Programs expect the same error class as from older agents, which reset the connection.
+      // Consul resets such a connection, and programs get the same error class from both.
       if (failedWith(error, 'connection-limit') && response.headers.has(CONNECTION_LIMIT_HEADER)) throw error;
       return error;
     } catch (error) {

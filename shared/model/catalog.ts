@@ -326,7 +326,7 @@ const check = {
   ExposedPort: int('The port on which a proxy exposes the check, or 0.', SINCE_1_16),
   Definition: HealthCheckDefinition,
   MaintenanceEnd: optional(
-    text("Only in maintenance with an end: that time, in RFC 3339. Proconsul's extension.", { level: 10 }),
+    text("Only in maintenance with an end: that time, in RFC 3339. Proconsul's extension."),
   ),
 };
 
@@ -454,7 +454,6 @@ export const RegisterRequest = struct('', {
     listOf(
       text(),
       'Set by anti-entropy: the items that were registered before. A final removal of one rejects the request.',
-      { level: 10 },
     ),
   ),
 });
@@ -480,7 +479,7 @@ export const DeregisterRequest = struct('', {
     bool('Set by anti-entropy and by the leader. Preserves the floating services placed on the node.'),
   ),
   IsRequested: optional(bool('With `KeepFloating`: the removal does not result from a failure.')),
-  IsFinal: optional(bool("The node's agent must drop the service or check too.", { level: 10 })),
+  IsFinal: optional(bool("The node's agent must drop the service or check too.")),
 });
 export type DeregisterRequest = Static<typeof DeregisterRequest>;
 

@@ -132,8 +132,6 @@ export const AliasedInstance = struct(
 );
 export type AliasedInstance = Static<typeof AliasedInstance>;
 
-export const AWAITS_MACHINE_LEVEL = 10;
-
 export const TtlWait = struct(
   'Why a check does not show the status that its heartbeats or probes would give it.',
   {
@@ -144,9 +142,7 @@ export const TtlWait = struct(
       choice('The instance has crashed, and an open port restores this status.', 'passing', 'warning'),
     ),
     awaitsMachine: optional(
-      bool("Only the agent at the service's address can run the check, and there is none.", {
-        level: AWAITS_MACHINE_LEVEL,
-      }),
+      bool("Only the agent at the service's address can run the check, and there is none."),
     ),
   },
 );
@@ -182,8 +178,6 @@ export type PlacedService = Static<typeof PlacedService>;
 
 const needsUniqueChecks = optional(bool('Refused if another floating service has one of the new check IDs.'));
 
-const hasStatusCodes = optional(bool('Ignored. Agents of 0.10.0 send it.'));
-
 export const FloatingRegistration = struct('', {
   node: { ...RegisterRequest, doc: "The assigned node's registration, without services and checks." },
   parts: listOf(FloatingPart),
@@ -197,11 +191,8 @@ export const FloatingRegistration = struct('', {
   isClaim: optional(
     bool('Refused if another node has the ID. For a new service, the result omits the parts.'),
   ),
-  reclaimedFrom: optional(
-    text('The ID of the lost cluster, if an operator reclaims the service.', { level: 10 }),
-  ),
+  reclaimedFrom: optional(text('The ID of the lost cluster, if an operator reclaims the service.')),
   needsUniqueChecks,
-  hasStatusCodes,
 });
 export type FloatingRegistration = Static<typeof FloatingRegistration>;
 
@@ -215,7 +206,6 @@ export const FloatingCheckChange = struct(
     maintenanceMs: optional(int('The maintenance check in `set` ends after this time.')),
     expiredOutput: optional(text('The maintenance check is removed only if it has this output.')),
     needsUniqueChecks,
-    hasStatusCodes,
   },
 );
 export type FloatingCheckChange = Static<typeof FloatingCheckChange>;

@@ -38,9 +38,6 @@ export const ServiceUpdate = struct('Applies the patch, then removes tags, then 
   patch: ServicePatch,
   removeTags: listOf(text()),
   addTags: listOf(text()),
-  movesChecks: optional(bool('Network checks follow the address and port. 0.10.0 sets it only on request.')),
+  movesChecks: optional(bool('Network checks follow the address and port. Old log entries may lack it.')),
 });
 export type ServiceUpdate = Static<typeof ServiceUpdate>;
-
-/** Acknowledges `move-checks`, as the CLI of 0.10.0 requires. */
-export const MOVE_CHECKS_HEADER = 'X-Proconsul-Move-Checks';

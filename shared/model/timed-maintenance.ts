@@ -53,7 +53,7 @@ export function parseMaintenanceMs(text: string): number {
   );
 }
 
-/** The fields that give a maintenance check its end. 0.10.0 reads only the output, and replicas must write the same one. */
+/** The fields that give a maintenance check its end. Replicas of every release must write the same output. */
 export function endFields(endMs: number): { Output: string; MaintenanceEnd: string } {
   const MaintenanceEnd = new Date(Math.ceil(endMs / 1000) * 1000).toISOString().replace('.000', '');
   return { Output: `Maintenance ends at ${MaintenanceEnd}`, MaintenanceEnd };
@@ -67,7 +67,6 @@ export function maintenanceEndOf(
   return check.MaintenanceEnd || OUTPUT_OF_0_10.exec(check.Output)?.[1];
 }
 
-/** The check as 0.10.0 knows it. */
 export function withoutEndField<Check extends Pick<HealthCheck, 'MaintenanceEnd'>>({
   MaintenanceEnd: _,
   ...check

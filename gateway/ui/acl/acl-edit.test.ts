@@ -114,13 +114,6 @@ test.each([
     [[409, 'index is stale']],
     ['saved', { dc: 'dc1', cas: 7 }, { dc: 'dc1', cas: 8 }],
   ],
-  [
-    'omits cas for an agent that refuses it',
-    TOKEN,
-    [],
-    [[400, 'Invalid query parameter: "cas" has no effect on this endpoint']],
-    ['saved', { dc: 'dc1', cas: 7 }, { dc: 'dc1' }],
-  ],
 ])('a save %s', async (_, base, versions, refusals, expected) => {
   expect(await save(base, versions, refusals)).toEqual(expected);
 });

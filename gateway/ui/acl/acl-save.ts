@@ -1,6 +1,5 @@
 /** Writes a token, policy or role without undoing a concurrent change. */
 
-import { UPGRADE_REQUIRED } from '../../../shared/wire/protocol-level.ts';
 import { ApiError, type CallApi, parseJson } from '../api.ts';
 import { type Fields, number, record, text } from '../model.ts';
 import { readToken } from './acl.ts';
@@ -67,9 +66,6 @@ export async function updateObject(
     try {
       return await put(call, path, { dc: home, cas: number(theirs.ModifyIndex) }, body);
     } catch (error) {
-      // Agents and servers of 0.10.0 refuse `cas` for tokens.
-      if (hasText(error, '"cas" has no effect') || hasText(error, UPGRADE_REQUIRED))
-        return put(call, path, { dc: home }, body);
       if (!(error instanceof ApiError) || error.status !== 409 || attempt === MAX_ATTEMPTS) throw error;
     }
   }

@@ -100,7 +100,7 @@ export interface Period {
   readonly state: InstanceState;
 }
 
-/** Earlier releases record a new check as critical without output, and do not record a first result that fails. */
+/** In history that earlier releases stored, a new check is critical without output, and a first result that fails is missing. */
 const FIRST_RESULT_MS = 60_000;
 
 /**

@@ -66,7 +66,7 @@ function useRolloutValues(runs: readonly Run[]): (run: Run) => string | undefine
       const text = await describeValues(run, (path, query) =>
         call({ path, query: { dc, ...query }, signal, withoutLeader: 'stale' }).then(parseJson),
       ).catch((error: unknown) => {
-        // Servers of an earlier release have no previous values.
+        // The values are optional, and a token may lack the permission to read them.
         if (error instanceof ApiError && !isTemporary(error)) return undefined;
         throw error;
       });

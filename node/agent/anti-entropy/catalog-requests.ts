@@ -3,13 +3,11 @@
 import { extendedKeys } from '../../../shared/catalog/meta-keys.ts';
 import type { Clock, Env } from '../../../shared/env.ts';
 import { messageOf, permissionDenied } from '../../../shared/errors.ts';
-import type { FloatingFence, HealthCheck, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
+import type { FloatingFence, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
 import { DEREGISTERED, type ItemKind, itemKey } from '../../../shared/model/final-removals.ts';
 import type { FloatingResult } from '../../../shared/model/floating.ts';
-import { withoutEndField } from '../../../shared/model/timed-maintenance.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import {
   catalogDeregister,
   catalogRegister,
@@ -18,7 +16,6 @@ import {
 } from '../../rpc/endpoints.ts';
 import { identifyDamagedChecks, isPlaceholder } from '../local/damaged-checks.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
-import { sendChecks } from '../local/maintenance.ts';
 import type { Item } from '../local/pending-callers.ts';
 import { isSameNode } from '../local/same.ts';
 import type { Unsynced } from '../local/unsynced.ts';
@@ -204,13 +201,7 @@ export class CatalogRequests {
 
   #sendReport(report: CheckReport): Promise<CheckReportOutcome> {
     return this.#call(this.#ownToken(), (call) =>
-      sendChecks((form) =>
-        this.#options.backend.write(
-          catalogReportChecks,
-          { ...report, Checks: report.Checks.map(form) },
-          call,
-        ),
-      ),
+      this.#options.backend.write(catalogReportChecks, report, call),
     );
   }
 
@@ -246,16 +237,16 @@ export class CatalogRequests {
     // Without the setting, a file can have given extended keys only to a sidecar, whose Meta was not validated.
     const isAccepted = record?.source === 'api' || this.#options.extendedMetaKeys;
     const fence = this.#fence(operation.service);
-    const requestOf = (sent: readonly HealthCheck[]) => ({
-      ...registerRequest(node, record?.service, sent, withNode, fence),
-      ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
-    });
     const items: Item[] = checks.map(({ CheckID }) => ['check', CheckID]);
     if (record !== undefined) items.push(['service', operation.service]);
     const unsynced = items.flatMap((item) => state.unsynced.get(...item) ?? []);
     const repeated = fence ? [] : items.filter((item) => this.#isRepeated(...item));
     const Repeats = repeated.map((item) => itemKey(...item));
-    let request: RegisterRequest = { ...requestOf(checks), ...(Repeats.length > 0 && { Repeats }) };
+    const request: RegisterRequest = {
+      ...registerRequest(node, record?.service, checks, withNode, fence),
+      ...(isAccepted && extendedKeys(record?.service.Meta).length > 0 && { IsMetaAccepted: true }),
+      ...(Repeats.length > 0 && { Repeats }),
+    };
     try {
       await backend.write(catalogRegister, request, call);
     } catch (error) {
@@ -265,9 +256,7 @@ export class CatalogRequests {
         if (this.#isRepeated(...removed)) this.#options.onDeregistered(...removed);
         return this.#write(operation, withNode, call);
       }
-      if (!isUpgradeRequired(error)) throw error;
-      request = requestOf(checks.map(withoutEndField));
-      await backend.write(catalogRegister, request, call);
+      throw error;
     }
     for (const item of unsynced) this.#options.onAcknowledged?.(item);
     if (record?.formerToken === undefined) return;

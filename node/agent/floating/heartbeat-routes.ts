@@ -43,6 +43,6 @@ export class HeartbeatRoutes {
     const gateway = this.#routes.get(check) ?? (awaited || undefined);
     // A check of unknown route probably shares that of the others.
     if (gateway === '' || (gateway === undefined && nowMs - this.#unnamedMs < ttlMs)) return undefined;
-    return { gateway: gateway ?? '', ttlMs: Math.ceil(ttlMs), wasDisconnected: false };
+    return { gateway: gateway ?? '', ttlMs: Math.ceil(ttlMs) };
   }
 }

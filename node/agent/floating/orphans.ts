@@ -10,7 +10,6 @@ import { nameFilter } from '../../../shared/collections/name-filter.ts';
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf, SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { isDenied, withAnyToken } from '../anti-entropy/messages.ts';
 import {
   applyPlacement,
@@ -179,10 +178,7 @@ export class Orphans {
     try {
       if (token === undefined)
         await withAnyToken([parts[0]?.token || [], ownTokens()].flat(), (each) => offer(parts, each));
-      else
-        await offer(parts, token, formerClusterId?.()).catch((error: unknown) =>
-          isUpgradeRequired(error) ? offer(parts, token) : Promise.reject(error),
-        );
+      else await offer(parts, token, formerClusterId?.());
     } catch (error) {
       const mayExist = isDenied(error) || messageOf(error).endsWith(SERVICE_MODIFIED);
       const assigned = mayExist ? await assignedAgentOf(id) : null;

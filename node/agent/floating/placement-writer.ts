@@ -8,7 +8,6 @@ import type {
 } from '../../../shared/model/floating.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import { floatingChecks, floatingDeregister, floatingRegister } from '../../rpc/endpoints.ts';
-import { sendChecks } from '../local/maintenance.ts';
 
 export class PlacementWriter {
   readonly #backend: Backend;
@@ -24,14 +23,7 @@ export class PlacementWriter {
     needsUniqueChecks = false,
   ): Promise<PlacedService> {
     const args = { ...registration, ...(needsUniqueChecks && { needsUniqueChecks }) };
-    // An orphan may be in maintenance.
-    const placed = sendChecks((form) => {
-      const parts = args.parts.map((part) => ({
-        ...part,
-        checks: part.checks.map((each) => ({ ...each, check: form(each.check) })),
-      }));
-      return this.#backend.write(floatingRegister, { ...args, parts }, options);
-    });
+    const placed = this.#backend.write(floatingRegister, args, options);
     return withOwnParts(await placed.catch(asAmbiguous), registration);
   }
 

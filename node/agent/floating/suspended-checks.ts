@@ -118,7 +118,7 @@ export class SuspendedChecks {
 
   /** One request to the leader serves all checks of a gateway. */
   async #probeIfDown(gateway: string, checks: readonly Suspended[]): Promise<void> {
-    const path = { gateway, ttlMs: RESTART_PATH_MS, wasDisconnected: false };
+    const path = { gateway, ttlMs: RESTART_PATH_MS };
     const verdict = checks[0] && (await this.#judgePath(checks[0].checkId, path));
     const isDown = verdict?.kind === 'no-path';
     for (const check of checks) {

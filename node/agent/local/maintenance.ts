@@ -1,8 +1,7 @@
 /** The checks that represent service and node maintenance mode. */
 
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES, type Service } from '../../../shared/model/catalog.ts';
-import { maintenanceEndOf, withoutEndField } from '../../../shared/model/timed-maintenance.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
+import { maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import type { CheckRecord } from './local-state.ts';
 
 export const NODE_MAINTENANCE_ID = '_node_maintenance';
@@ -38,11 +37,4 @@ export function maintenanceCheck(
 /** The time at which a maintenance check ends. A check with a definition gets its output from outside, whatever its ID. */
 export function endOf(record: CheckRecord | undefined): string | undefined {
   return record?.definition === undefined ? maintenanceEndOf(record?.check) : undefined;
-}
-
-/** Sends checks, and again without `MaintenanceEnd` if a server of 0.10.0 remains. @param send passes each check through `form` */
-export function sendChecks<Result>(send: (form: typeof withoutEndField) => Promise<Result>): Promise<Result> {
-  return send((check) => check).catch((error: unknown) =>
-    isUpgradeRequired(error) ? send(withoutEndField) : Promise.reject(error),
-  );
 }

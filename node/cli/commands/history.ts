@@ -4,7 +4,6 @@ import type { Query } from '../../../shared/client/transport.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { formatDurationMs } from '../../../shared/formats/durations.ts';
 import { describeCaller, describeHistoryEntry } from '../../../shared/health/history-description.ts';
-import { absenceOf, isEndpointUnsupported } from '../../../shared/model/api/support.ts';
 import {
   HISTORY_KINDS,
   type HistoryEntry,
@@ -46,13 +45,18 @@ export const command = clientCommand({
   async run({ args: [q = ''], client, flags: { follow, ...filters }, io }) {
     if (follow && filters.cursor) throw new Error('-follow cannot be combined with -cursor.');
     if (filters.limit < 1) throw new Error('-limit must be at least 1.');
-    const source = await sourceOf(client, { ...filters, q });
-    const { Entries, Next } = source.first;
+    const search = { ...filters, q };
+    const query = { ...search, limit: Math.min(filters.limit, MAX_HISTORY_LIMIT) };
+    const first = await client.get<HistoryPage>(SEARCH, query);
+    const { Entries, Next } = await continued(
+      client,
+      search,
+      first,
+      (all) => filters.limit - all.Entries.length,
+    );
     io.out(linesOf(Entries, io.clock.nowMs()));
     if (Next !== undefined)
-      io.err(
-        `The list is cut off. For older changes, ${Next === '' ? 'use -until' : `add -cursor=${Next}${q && ' before the argument'}`}.\n`,
-      );
+      io.err(`The list is cut off. For older changes, add -cursor=${Next}${q && ' before the argument'}.\n`);
     else if (Entries.length === 0)
       io.err('The retained history has no matching changes that the token can read.\n');
     if (!follow) return 0;
@@ -60,12 +64,10 @@ export const command = clientCommand({
     const onRetry = (error: unknown, delayMs: number) =>
       log.warn('Watch errored', { error: messageOf(error), retry: formatDurationMs(Math.round(delayMs)) });
     let shown = Entries[0]?.Index ?? 0;
-    const query = { ...source.query, limit: Math.min(filters.limit, MAX_HISTORY_LIMIT) };
-    for await (const { value } of client.watch<HistoryEntry[] | HistoryPage>(source.path, query, {
+    for await (const { value: page } of client.watch<HistoryPage>(SEARCH, query, {
       signal: io.interrupted,
       onRetry,
     })) {
-      const page = Array.isArray(value) ? { Entries: value } : value;
       // More may have changed than a page holds. A cursor begins with the index of its entry.
       const all = await continued(client, query, page, ({ Next = '' }) =>
         Number.parseInt(Next, 10) > shown ? MAX_HISTORY_LIMIT : 0,
@@ -79,35 +81,6 @@ export const command = clientCommand({
 });
 
 const SEARCH = '/v1/history/search';
-
-type Search = Query & { readonly q: string; readonly cursor?: string | undefined; readonly limit: number };
-
-/** Reads up to `limit` entries. A cluster that cannot search only knows services' names, and has no cursor: its `Next` is ''. */
-async function sourceOf(
-  client: ApiClient,
-  search: Search,
-): Promise<{ path: string; query: Query; first: HistoryPage }> {
-  const { cursor, q, ...filters } = search;
-  const limit = Math.min(search.limit, MAX_HISTORY_LIMIT);
-  let page: HistoryPage;
-  try {
-    page = await client.get<HistoryPage>(SEARCH, { ...search, limit });
-  } catch (error) {
-    if (cursor || !(absenceOf(error) || isEndpointUnsupported(error))) throw error;
-    const query = { ...filters, limit, service: q };
-    const Entries = await client.get<HistoryEntry[]>('/v1/history', query);
-    // The argument may be an ID or address, unless it is known as a service.
-    if (q !== '' && Entries.length === 0 && !(await isServiceName(client, q))) throw error;
-    return { path: '/v1/history', query, first: { Entries, ...(Entries.length === limit && { Next: '' }) } };
-  }
-  const first = await continued(client, search, page, ({ Entries }) => search.limit - Entries.length);
-  return { path: SEARCH, query: search, first };
-}
-
-async function isServiceName(client: ApiClient, name: string): Promise<boolean> {
-  const names = Object.keys(await client.get<object>('/v1/catalog/services'));
-  return names.some((each) => each.toLowerCase() === name.toLowerCase());
-}
 
 /** Appends older pages. @param missing how many more entries are wanted */
 async function continued(

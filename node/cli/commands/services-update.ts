@@ -4,7 +4,7 @@ import { withErrorPrefix } from '../../../shared/errors.ts';
 import type { ServicePatch } from '../../../shared/model/service-patch.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
-import { bool, int, list, pairs, text } from '../command.ts';
+import { int, list, pairs, text } from '../command.ts';
 
 export const update = clientCommand({
   synopsis: "Changes an instance's tags, metadata, address, port or weights",
@@ -20,7 +20,6 @@ export const update = clientCommand({
     address: text('New address. Checks of the former one move to it.'),
     id: text('The instance to change.'),
     meta: pairs('Set key=value metadata. Repeatable.'),
-    'move-checks': bool('Ignored, because checks always move.', true),
     ...NODE_FLAG,
     'passing-weight': int('New DNS weight while all checks pass.'),
     port: int('New port. Checks of the former one move to it.'),
@@ -30,7 +29,7 @@ export const update = clientCommand({
     'warning-weight': int('New DNS weight while a check warns.'),
   },
   async run({ args, client, flags, io, isGiven }) {
-    const { id, 'add-tag': added, 'remove-tag': removed, 'move-checks': movesChecks } = flags;
+    const { id, 'add-tag': added, 'remove-tag': removed } = flags;
     if (id === '' || args.length > 0) throw new Error('Service update requires -id, and takes no arguments.');
     const Meta = { ...Object.fromEntries(flags['remove-meta'].map((key) => [key, null])), ...flags.meta };
     const Weights = {
@@ -47,10 +46,7 @@ export const update = clientCommand({
     if (Object.keys(patch).length + added.length + removed.length === 0)
       throw new Error('Service update requires a change, such as -add-tag or -meta.');
     const write = await agentWriter(client, flags.node, io);
-    if (!movesChecks)
-      io.err('Warning: -move-checks has no effect: checks always move with their instance.\n');
-    // An agent of 0.10.0 moves them only on request.
-    const query = { 'add-tag': added, 'remove-tag': removed, 'move-checks': 'true' };
+    const query = { 'add-tag': added, 'remove-tag': removed };
     const patched = write(
       `/v1/agent/service/${encodeURIComponent(id)}`,
       query,

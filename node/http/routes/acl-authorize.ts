@@ -6,15 +6,8 @@ import { listOf } from '../../../shared/model/schema.ts';
 import { AuthorizerCache, type ResolvedToken, resolvedToken } from '../../acl/authorizer-cache.ts';
 import { type AclPermission, type Caller, has, naming } from '../../acl/caller.ts';
 import { aclNotFound } from '../../acl/caller-resolver.ts';
-import {
-  type AclSettings,
-  aclSettingsOf,
-  type Explanation,
-  explainPermission,
-  parsePermission,
-} from '../../acl/explain.ts';
+import { type AclSettings, type Explanation, explainPermission, parsePermission } from '../../acl/explain.ts';
 import { readableName } from '../../acl/identities.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { aclSettings, aclTokenExpanded } from '../../rpc/endpoints.ts';
 import { listing } from '../../rpc/required-permissions.ts';
 import { tokenLookup } from '../../rpc/token-lookup.ts';
@@ -108,10 +101,7 @@ async function targetOf(
   const { backend, callers, log } = dependencies;
   const { options } = readOptions(request, { neverBlocks: true });
   const datacenter = options.datacenter || config.datacenter;
-  const settings = await backend.read(aclSettings, {}, options).then(
-    ({ value }) => value,
-    (error: unknown) => (isUpgradeRequired(error) ? aclSettingsOf(config) : Promise.reject(error)),
-  );
+  const { value: settings } = await backend.read(aclSettings, {}, options);
   const ownToken = () =>
     tokenLookup(
       {

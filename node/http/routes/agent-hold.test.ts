@@ -64,9 +64,3 @@ describe('services stay readable', () => {
     expect((await send(await start(['web']), 'GET', `/v1/agent/service/${path}`)).status).toBe(404);
   });
 });
-
-test("an older gateway's request for a floating service is not held", async () => {
-  const server = await start(['web']);
-  server.agent.isFloating = () => true;
-  expect((await send(server, 'GET', HOLD, { headers: { 'X-Forwarded-For': '127.0.0.1' } })).status).toBe(404);
-});

@@ -27,10 +27,7 @@ export async function holdService(request: HttpRequest): Promise<Reply | StreamR
 
 /** The same path also names the service whose ID begins with `hold/`. */
 function isHold(request: HttpRequest, id: string): boolean {
-  const agent = agentOf(request);
-  // Gateways before 0.5.0 forward the request, and would wait for the end of its response.
-  const isFromGateway = agent.isFloating(id) && request.header('x-forwarded-for') !== undefined;
-  return request.rawTarget.startsWith(HOLD_PREFIX) && !agent.services().has(`hold/${id}`) && !isFromGateway;
+  return request.rawTarget.startsWith(HOLD_PREFIX) && !agentOf(request).services().has(`hold/${id}`);
 }
 
 function hold(request: HttpRequest, out: StreamSink, ended: AbortSignal): void {

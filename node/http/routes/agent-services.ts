@@ -6,7 +6,6 @@ import { isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import { until } from '../../../shared/env.ts';
 import { badRequest, messageOf, notFound, toConsulError } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
-import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
@@ -14,7 +13,7 @@ import { mistakesOf } from '../../../shared/instances/mistakes.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
-import { MOVE_CHECKS_HEADER, ServicePatch } from '../../../shared/model/service-patch.ts';
+import { ServicePatch } from '../../../shared/model/service-patch.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
 import { runInTurns } from '../../lib/steps.ts';
@@ -201,9 +200,6 @@ async function patch(request: HttpRequest): Promise<Reply> {
   if (id === '') throw badRequest('Missing service ID');
   const [addTags, removeTags] = [query.all('add-tag'), query.all('remove-tag')];
   if (addTags.includes('')) throw badRequest('Missing value for add-tag');
-  const move = query.get('move-checks') || 'true';
-  if (parseBool(move) === undefined)
-    throw badRequest(`Invalid value for move-checks: ${JSON.stringify(move)}`);
   const body = await request.jsonBody();
   const isTagsOnly = body.length === 0 && addTags.length + removeTags.length > 0;
   const given = isTagsOnly ? {} : decodeBytes(body, ServicePatch, PATCH_FAILURE);
@@ -212,8 +208,7 @@ async function patch(request: HttpRequest): Promise<Reply> {
   await requireChecksToFollow(request, id, given);
   await agent.patchService(caller, { id, patch: given, addTags, removeTags, movesChecks: true });
   const warnings = mistakesOf({ Name: '', Address: given.Address ?? '' }).map(({ Text }) => Text);
-  if (!parseBool(move)) warnings.push('move-checks has no effect: checks always move with their instance');
-  return { ...EMPTY_OK, headers: [...warningHeaders(warnings), MOVE_CHECKS_HEADER, '1'] };
+  return { ...EMPTY_OK, headers: warningHeaders(warnings) };
 }
 
 const PATCH_FAILURE = `A patch is a JSON object with any of ${Object.keys(ServicePatch.fields).join(', ')}: `;

@@ -7,7 +7,6 @@ import {
 } from '../../../shared/catalog/tagged-services.ts';
 import { CatalogDeregistration, CatalogRegistration } from '../../../shared/model/catalog.ts';
 import { FINAL_HEADER } from '../../../shared/model/final-removals.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
@@ -127,12 +126,9 @@ async function register(request: HttpRequest): Promise<Reply> {
 
 async function deregister(request: HttpRequest): Promise<Reply> {
   const { Token, ...deregistration } = await decodeCatalogBody(request, CatalogDeregistration);
-  const plainly = () => write(request, catalogDeregister, deregistration, Token);
-  if (request.header(FINAL_HEADER) !== '1') return plainly();
-  return write(request, catalogDeregister, { ...deregistration, IsFinal: true }, Token).then(
-    (reply) => ({ ...reply, headers: [...reply.headers, FINAL_HEADER, '1'] }),
-    (error: unknown) => (isUpgradeRequired(error) ? plainly() : Promise.reject(error)),
-  );
+  if (request.header(FINAL_HEADER) !== '1') return write(request, catalogDeregister, deregistration, Token);
+  const reply = await write(request, catalogDeregister, { ...deregistration, IsFinal: true }, Token);
+  return { ...reply, headers: [...reply.headers, FINAL_HEADER, '1'] };
 }
 
 /** Takes the datacenter from the request body. */

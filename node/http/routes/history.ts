@@ -2,7 +2,6 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import { parseDurationMs } from '../../../shared/formats/durations.ts';
-import { isEndpointUnsupported } from '../../../shared/model/api/support.ts';
 import {
   HISTORY_CURSOR,
   HISTORY_KINDS,
@@ -12,7 +11,7 @@ import {
   MAX_HISTORY_LIMIT,
 } from '../../../shared/model/history.ts';
 import { parseRfc3339 } from '../../lib/rfc-3339.ts';
-import { historyList, historySearch as searchEndpoint } from '../../rpc/endpoints.ts';
+import { historySearch as searchEndpoint } from '../../rpc/endpoints.ts';
 import { PLAIN_READ, serveRead, serveValue } from '../read.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -23,7 +22,7 @@ const DEFAULT_LIMIT = 100;
 export async function history(request: HttpRequest): Promise<Reply> {
   const { term, cursor, ...query } = searchOf(request);
   if (term + cursor !== '') throw badRequest('q and cursor are parameters of /v1/history/search');
-  const reply = await serveValue(
+  return serveValue(
     request,
     searchEndpoint,
     { ...query, term, cursor },
@@ -37,12 +36,9 @@ export async function history(request: HttpRequest): Promise<Reply> {
       );
     },
   );
-  return reply.error && isEndpointUnsupported(reply.error)
-    ? serveRead(request, historyList, query, PLAIN_READ)
-    : reply;
 }
 
-/** It has a path of its own, because an older agent would ignore a new parameter and list everything. @throws ConsulError 400 */
+/** @throws ConsulError 400 */
 export function historySearch(request: HttpRequest): Promise<Reply> {
   return serveRead(request, searchEndpoint, searchOf(request), PLAIN_READ);
 }

@@ -138,15 +138,13 @@ export function gatewayOf(request: HttpRequest): string {
   return unescapeQuery(request.header(GATEWAY_HEADER)?.slice(0, MAX_GATEWAY_NAME_LENGTH) ?? '');
 }
 
-/** The report in a gateway's poll. Undefined for other callers. */
+/** The report in a gateway's poll. Undefined for other callers. A third part is ignored. */
 export function gatewayReportOf(request: HttpRequest): GatewayReport | undefined {
-  const [, name, up, holding] =
-    /^(\S+) (\d{1,15}) (\d{1,15})$/.exec(request.header(GATEWAY_HEADER) ?? '') ?? [];
+  const [, name, up] = /^(\S+) (\d{1,15})(?: \d{1,15})?$/.exec(request.header(GATEWAY_HEADER) ?? '') ?? [];
   if (name === undefined) return undefined;
   return {
     name: unescapeQuery(name.slice(0, MAX_GATEWAY_NAME_LENGTH)),
     upMs: Number(up),
-    holdingMs: Number(holding),
   };
 }
 

@@ -20,12 +20,9 @@ import type { Mistake } from '../../../shared/model/instance-definition.ts';
 import type { ServicePatch } from '../../../shared/model/service-patch.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { catalogDefinitions, catalogHolders } from '../../rpc/endpoints.ts';
-import { isServerMember, memberLevel, SCRIPTS_TAG } from '../../rpc/server-members.ts';
+import { SCRIPTS_TAG } from '../../rpc/server-members.ts';
 import type { HttpRequest } from '../request.ts';
 import { agentOf } from './parts.ts';
-
-/** An earlier leader would not move a service to the agent that its checks wait for. */
-const HOME_BOUND_LEVEL = 10;
 
 /** The mistakes of a floating service that its stored definition does not have. */
 export async function newMistakes(request: HttpRequest, definition: ServiceDefinition): Promise<Mistake[]> {
@@ -126,11 +123,7 @@ function boundIfNeeded(request: HttpRequest, check: CheckDefinition, address: st
   if (!examinesOwnMachine(check, address) || isLocalAddress(address)) return check;
   const members = agentOf(request).lanMembers();
   const hasHome = members.some((member) => member.address === machineAt(address));
-  const isSupported = members.every(
-    (member) =>
-      member.status !== 'alive' || !isServerMember(member) || memberLevel(member) >= HOME_BOUND_LEVEL,
-  );
-  return hasHome && isSupported ? homeBound(check) : check;
+  return hasHome ? homeBound(check) : check;
 }
 
 /** Includes failed and departed agents, so that a restart changes nothing. */

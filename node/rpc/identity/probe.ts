@@ -2,7 +2,6 @@
 
 import { type ClusterIdentity, parseReport } from '../../../shared/cluster-identity.ts';
 import type { Env } from '../../../shared/env.ts';
-import { toConsulError } from '../../../shared/errors.ts';
 import { ConnectionPool } from '../connection-pool.ts';
 import { statusLeader } from '../endpoints.ts';
 import { requestOf } from '../messages.ts';
@@ -16,8 +15,8 @@ export interface ProbedServer {
   /** Undefined before protocol level 6. */
   readonly identity: ClusterIdentity | undefined;
   readonly hasLeader: boolean;
-  /** The leader's RPC address, if the server has told it. */
-  readonly leader: string | undefined;
+  /** The leader's RPC address, or ''. */
+  readonly leader: string;
 }
 
 /** Omits the servers that do not respond, belong to no cluster yet or are in another datacenter. Never rejects. */
@@ -34,8 +33,8 @@ export function createProbe(env: Env, network: RpcNetwork, datacenter: string): 
     const timer = env.clock.setTimer(TIMEOUT_MS, () => timeout.abort());
     const leader = await pool.call(address, REQUEST, timeout.signal).then(
       (response) => (response.kind === 'read' ? String(response.reply.value) : ''),
-      // Before 0.7.0, a server refuses the call from an `auto_encrypt` client that has no certificate of its CA.
-      (error: unknown) => (toConsulError(error).code === 'refused' ? undefined : ''),
+      // A server that refuses the call has still sent its identity.
+      () => '',
     );
     const hello = pool.helloOf(address);
     timer.cancel();

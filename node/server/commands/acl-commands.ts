@@ -40,7 +40,7 @@ const objectReplaced = logCommand(
 );
 
 const tokenReplaced = logCommand(
-  ['acl-replace-token', 10],
+  'acl-replace-token',
   (change, { token, cas }: { token: Unindexed<AclToken>; cas: number }) => {
     if (tokenByAccessor(change.tables, token.AccessorID)?.ModifyIndex !== cas)
       throw new Refusal(INDEX_IS_STALE);

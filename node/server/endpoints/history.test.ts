@@ -16,7 +16,6 @@ import {
   configEntryApply,
   floatingAssign,
   floatingRegister,
-  historyList,
   historySearch,
   kvApply,
   sessionCreate,
@@ -56,8 +55,11 @@ beforeEach(() => {
 });
 
 const writeHandler = ({ name }) => WRITE_HANDLERS.find(({ endpoint }) => endpoint.name === name);
-const readHistory = (question: Partial<HistoryQuery> = {}) =>
-  harness.read(historyList, { ...ANYTHING, ...question });
+const FROM_START = { term: '', cursor: '' };
+const readHistory = (question: Partial<HistoryQuery> = {}) => {
+  const result = harness.read(historySearch, { ...ANYTHING, ...FROM_START, ...question });
+  return { ...result, value: result.value.Entries };
+};
 const found = (question: Partial<HistoryQuery> = {}) => readHistory(question).value;
 const inWords = ({ Action, CheckID, Count, Detail, From, Key, Kind, Node, ServiceID, To }: HistoryEntry) =>
   [Kind, Key, Node, ServiceID, CheckID, Action, From, To, Detail, Count].filter(Boolean).join(' ');
@@ -517,10 +519,10 @@ it('filters entries by ACL and shows authors only to callers who can read tokens
   for (let i = 0; i < 1200; i++) harness.write(kvApply, kvWrite('set', `key/${i}`, 'v'));
   const seenWith = (rules: string, question: Partial<HistoryQuery> = {}) => {
     const authorizer = createAuthorizer([{ name: 'p', rules: parseRules(rules) }], 'deny');
-    const view = aclViewOf(historyList.name, { accessor: '', authorizer }, {});
-    const args = { ...ANYTHING, ...question };
-    const { value } = expectSync(harness.readCache.current(readHandler(historyList), args, view)).found;
-    return value as HistoryEntry[];
+    const view = aclViewOf(historySearch.name, { accessor: '', authorizer }, {});
+    const args = { ...ANYTHING, ...FROM_START, ...question };
+    const { value } = expectSync(harness.readCache.current(readHandler(historySearch), args, view)).found;
+    return value.Entries as HistoryEntry[];
   };
   expect(seenWith('')).toEqual([]);
   expect(seenWith('node "n1" { policy = "read" }').map(({ Kind }) => Kind)).toEqual(['node', 'leader']);
@@ -547,5 +549,5 @@ it('is the same on a server that gets a snapshot half-way', async () => {
   for (const [i, command] of harness.log.slice(before).entries())
     other.machine.apply(command, (harness.index - harness.log.length + before + i + 1) as never, 1 as never);
   expect(await other.snapshot()).toEqual(await harness.snapshot());
-  expect(other.read(historyList, ANYTHING).value).toEqual(found());
+  expect(other.read(historySearch, { ...ANYTHING, ...FROM_START }).value.Entries).toEqual(found());
 });

@@ -1,15 +1,10 @@
 /** `History.*`: recent changes. */
 
-import type {
-  HistoryEntry,
-  HistoryPage,
-  HistoryQuery,
-  HistorySearch,
-} from '../../../shared/model/history.ts';
+import type { HistoryPage, HistorySearch } from '../../../shared/model/history.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { AclView } from '../../rpc/access.ts';
-import { historyList, historySearch } from '../../rpc/endpoints.ts';
+import { historySearch } from '../../rpc/endpoints.ts';
 import { visibleChange } from '../../rpc/visible.ts';
 import { record, recordLeader } from '../../state/history/history.ts';
 import { recentChanges } from '../../state/history/history-queries.ts';
@@ -44,13 +39,4 @@ function search(tables: Tables, query: HistorySearch, view?: AclView): Steps<Que
   return recentChanges(tables, query, filter && ((entry) => visibleChange(entry, filter)));
 }
 
-/** Serves agents of 0.10.0, and all agents until the cluster has their level. */
-function* list(tables: Tables, query: HistoryQuery, view?: AclView): Steps<QueryResult<HistoryEntry[]>> {
-  const found = yield* search(tables, { ...query, term: '', cursor: '' }, view);
-  return { ...found, value: found.value.Entries.slice(0, query.limit) };
-}
-
-export const historyHandlers = [
-  { ...readFromTables(historySearch, search), queryFiltered: search },
-  { ...readFromTables(historyList, list), queryFiltered: list },
-];
+export const historyHandlers = [{ ...readFromTables(historySearch, search), queryFiltered: search }];

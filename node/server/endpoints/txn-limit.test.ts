@@ -29,26 +29,17 @@ const limitAt = (OpIndex) => ({
   Errors: [{ OpIndex, What: expect.stringMatching(`^${TOO_LARGE}: the limit is 16 MiB.*\\?recurse`) }],
 });
 
-describe.each([9, 10])('at level %i', (level) => {
-  test('a read-only transaction stops at the operation that exceeds the limit', () => {
-    const harness = filled(level);
-    expect(harness.value(txnRead, { ops: trees(3) }).Results).toHaveLength(9000);
-    expect(harness.value(txnRead, { ops: [...trees(127), txnKv('get', 'missing')] })).toEqual(limitAt(3));
-  });
-
-  test('so does one that writes, and changes nothing', () => {
-    const harness = filled(level);
-    expect(harness.write(txnApply, { ops: [SET, ...trees(127)] })).toEqual(limitAt(4));
-    expect(isWritten(harness)).toBe(false);
-    expect(harness.write(txnApply, { ops: [SET, ...trees(3)] }).Results).toHaveLength(9001);
-  });
+test('a read-only transaction stops at the operation that exceeds the limit', () => {
+  const harness = filled(10);
+  expect(harness.value(txnRead, { ops: trees(3) }).Results).toHaveLength(9000);
+  expect(harness.value(txnRead, { ops: [...trees(127), txnKv('get', 'missing')] })).toEqual(limitAt(3));
 });
 
-test('a leader below level 10 does not log what its older followers would not survive', () => {
-  const harness = filled(9);
-  const { index } = harness;
-  harness.write(txnApply, { ops: [SET, ...trees(127)] });
-  expect(harness.index).toBe(index);
+test('so does one that writes, and changes nothing', () => {
+  const harness = filled(10);
+  expect(harness.write(txnApply, { ops: [SET, ...trees(127)] })).toEqual(limitAt(4));
+  expect(isWritten(harness)).toBe(false);
+  expect(harness.write(txnApply, { ops: [SET, ...trees(3)] }).Results).toHaveLength(9001);
 });
 
 test('long keys and catalog objects count too', () => {

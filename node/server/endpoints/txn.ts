@@ -8,7 +8,6 @@ import type { AclView } from '../../rpc/access.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
 import { canReadResult } from '../../rpc/visible.ts';
 import { requireEntriesFit } from '../../state/catalog/instance-size.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { hasLockDelay } from '../../state/kv/kv.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -16,7 +15,6 @@ import {
   applyTransaction,
   isBulkTransaction,
   lockDelayProblem,
-  oversizedOutcome,
   readTransaction,
 } from '../../state/writes/txn.ts';
 import type { ResultVisibility } from '../../state/writes/txn-results.ts';
@@ -61,9 +59,7 @@ export const txnHandlers = [
       });
     },
     ({ ops }, { env, lockDelays }, tables) =>
-      problemsOf(ops, (key) => lockDelays?.isRunning(key) || hasLockDelay(tables, key, env.clock.nowMs())) ??
-      // A follower of the previous release would hold all results, and run out of memory at every replay.
-      (clusterLevel(tables) < 10 ? oversizedOutcome(tables, ops) : undefined),
+      problemsOf(ops, (key) => lockDelays?.isRunning(key) || hasLockDelay(tables, key, env.clock.nowMs())),
   ),
 ];
 

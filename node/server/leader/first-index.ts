@@ -2,7 +2,6 @@
 
 import { logRetried } from '../../../shared/failure-log.ts';
 import { clusterIdentity } from '../../state/cluster/cluster-identity.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { indexOffset } from '../../state/table-indexes.ts';
 import { storeCommand } from '../commands/commands.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -13,7 +12,7 @@ const MS_PER_INDEX = 250;
 const OFFSETS = 2 ** 26;
 
 export const indexesRaised = storeCommand(
-  ['index-offset', 10],
+  'index-offset',
   (store, { offset }: { offset: number }, index): true => {
     store.raiseIndexes(index, offset);
     return true;
@@ -32,7 +31,7 @@ export function offsetAt(nowMs: number): number {
 /** Proposes nothing once the cluster has an identity. Never rejects. */
 export async function commitFirstIndex({ cluster, env, log, propose, tables }: LeaderContext): Promise<void> {
   const isNew = clusterIdentity(tables()) === undefined && indexOffset(tables()) === 0;
-  if (cluster === undefined || !isNew || clusterLevel(tables()) < indexesRaised.level) return;
+  if (cluster === undefined || !isNew) return;
   try {
     await propose(indexesRaised({ offset: offsetAt(env.clock.nowMs()) }));
   } catch (error) {

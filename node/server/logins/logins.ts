@@ -9,7 +9,6 @@ import { UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import { expirationOf, tokenOf } from '../access/token-fields.ts';
@@ -220,7 +219,7 @@ export class Logins {
       ...(ExpirationTime !== undefined && { ExpirationTime }),
       CreateTime: new Date(nowMs).toISOString(),
     });
-    const subject = 'subject' in identity && clusterLevel(tables()) >= 10 && { Subject: identity.subject };
+    const subject = 'subject' in identity && { Subject: identity.subject };
     const issued = resultOf(await propose(loggedIn({ token, ...subject }))) as AclToken;
     this.#options.onIssued?.(issued);
     return issued;

@@ -8,7 +8,7 @@ import {
   type TxnOp,
   type TxnOutcome,
 } from '../../../shared/model/txn.ts';
-import { runToCompletion, type Steps } from '../../lib/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import { quoted } from '../catalog/catalog-writes.ts';
 import type { Change } from '../change.ts';
 import { BULK_THRESHOLD, Refusal, RolledBack } from '../change.ts';
@@ -78,13 +78,6 @@ export function* readTransaction(
   const run = { results: new TxnResults(visibility), isBelowLevel10: false };
   const value = yield* outcomeOf(ops, run, (op) => readOp(tables, op, run));
   return { value, indexOf: () => 1, topics: [], isFiltered: value.Errors === null && run.results.isFiltered };
-}
-
-/** The outcome of a write transaction whose reads alone would exceed the limit now. Otherwise undefined. */
-export function oversizedOutcome(tables: Tables, ops: readonly TxnOp[]): TxnOutcome | undefined {
-  const run = { results: new TxnResults(), isBelowLevel10: false };
-  const { Errors } = runToCompletion(outcomeOf(ops, run, (op) => readOp(tables, op, run)));
-  return run.results.isOverLimit ? { Results: null, Errors: Errors?.slice(-1) ?? [] } : undefined;
 }
 
 /** @param perform returns whether it knows the verb */

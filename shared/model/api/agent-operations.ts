@@ -161,7 +161,7 @@ export const AGENT_OPERATIONS = {
       'floating-key',
       "Changes a service's tags, Meta, address, port or weights, and keeps everything else.",
       undefined,
-      ['add-tag', 'remove-tag', 'move-checks'],
+      ['add-tag', 'remove-tag'],
       {
         body: ServicePatch,
         otherwise: {

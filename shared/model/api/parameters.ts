@@ -110,7 +110,6 @@ export const QUERY_PARAMETERS = {
   restored: presence(
     'Set by `undo`. A floating service is restored as it was, even if it describes the wrong machine.',
   ),
-  'move-checks': bool('Ignored, because checks always move with their instance.'),
   missing: presence('Only the lookups of names without an instance.'),
   name: text('The event name to filter by, or the domain name of a DNS query.'),
   pem: bool('Returns only the concatenated PEM certificates.'),

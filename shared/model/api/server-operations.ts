@@ -316,7 +316,6 @@ export const SERVER_OPERATIONS = {
       'history-q',
       'cursor',
     ]),
-    10,
   ),
   undoList: extension(
     get(

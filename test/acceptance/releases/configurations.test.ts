@@ -12,6 +12,9 @@ import { combinedLines, systematicLines } from '../../start-verdicts/command-lin
 import { recordedVerdicts } from '../../start-verdicts/table.ts';
 import { configOf, STARTS } from '../../start-verdicts/verdicts.ts';
 
+/** The warnings, and the ignored settings that are gone. */
+const UNCOMPARED = new Set(['warnings', 'blockCrossOrigin', 'shareCapacity']);
+
 test('command lines and files keep their meaning', async () => {
   const { root } = releaseBuild(LAST_RELEASE);
   const modules = ['config', 'flags', 'load'].map((name) => import(join(root, `node/config/${name}.ts`)));
@@ -32,7 +35,7 @@ test('command lines and files keep their meaning', async () => {
   });
   expect(accepted.length).toBeGreaterThan(lines.length / 2);
   for (const { line, before } of accepted) {
-    const { warnings: _, ...settings } = before;
+    const settings = Object.fromEntries(Object.entries(before).filter(([name]) => !UNCOMPARED.has(name)));
     expect.soft(configOf(line), line.join(' ')).toMatchObject(settings);
   }
 });

@@ -8,12 +8,10 @@ import type { Member } from '../../../launch/member.ts';
 
 const cluster = new LocalCluster();
 let strict: Member;
-let lax: Member;
 
 beforeAll(async () => {
   await cluster.add({ servers: 1, clients: 2, isSecured: true });
   strict = cluster.firstGateway;
-  lax = await cluster.gateway('lax', { GATEWAY_AMBIGUOUS_WRITES: 'warn' });
   await cluster.start();
 });
 afterAll(() => cluster.stop());
@@ -115,13 +113,6 @@ describe('an ID on several agents', () => {
     );
     expect(await put(strict, 'service/deregister/main', '', token)).toEqual(OK);
     expect([await healthyOn('team0'), await healthyOn('team1')]).toEqual([['client1'], []]);
-  });
-
-  test('a gateway that is told to warn refuses too, and logs that the setting is ignored', async () => {
-    await onEachClient(() => ({ ID: 'old-名', Name: 'old' }));
-    expect((await put(lax, 'service/deregister/old-名')).status).toBe(400);
-    expect(await healthyOn('old')).toEqual(['client1', 'client2']);
-    expect(lax.process.output()).toContain('GATEWAY_AMBIGUOUS_WRITES has no effect');
   });
 });
 

@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest';
 import { critical, passing } from '../../../node/agent/checks/types.ts';
-import { healthServiceChecks, historyList } from '../../../node/rpc/endpoints.ts';
+import { healthServiceChecks, historySearch } from '../../../node/rpc/endpoints.ts';
 import { MANAGEMENT, SecuredCluster } from '../../sim/secured/cluster.ts';
 
-const NO_FILTER = { node: '', key: '', sinceMs: 0, untilMs: 0 };
+const NO_FILTER = { node: '', key: '', sinceMs: 0, untilMs: 0, term: '', cursor: '' };
 /** Together they give 467 probes per second, which exceeds the limit on concurrent probes if they time out. */
 const [TARGETS, INTERVAL_MS] = [3500, 7500];
 const idsOf = (count) => Array.from({ length: count }, (_, n) => `s${n}`);
@@ -73,7 +73,7 @@ test('a returning agent gets its share of 500 services back gradually, and nothi
     expect(Math.max(...perSecond.slice(1).map((count, at) => count - perSecond[at]))).toBeLessThanOrEqual(50);
     await cluster.sleep(30_000);
     expect([...statuses]).toEqual([200]);
-    const changes = await read(cluster, historyList, {
+    const { Entries: changes } = await read(cluster, historySearch, {
       ...NO_FILTER,
       service: 'app',
       kinds: ['health', 'service'],

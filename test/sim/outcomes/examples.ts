@@ -75,7 +75,7 @@ const withVersions =
 export const EXAMPLES: Readonly<Record<string, Prepare>> = {
   agentMaintenance: () => ({ query: 'enable=false', node: 'client1' }),
   agentServiceRegister: (_, name) => ({ body: service(name) }),
-  agentServicePatch: withService((name) => ({ path: [name], query: 'move-checks', body: { Port: 2 } })),
+  agentServicePatch: withService((name) => ({ path: [name], body: { Port: 2 } })),
   agentServiceDeregister: withService((name) => ({ path: [name] })),
   agentServiceMaintenance: withService((name) => ({ path: [name], query: 'enable=true' })),
   agentServiceRecheck: withService((name) => ({ path: [name] })),

@@ -50,7 +50,6 @@ describe.each(['gateway', 'client1'])('registered at %s', (via) => {
     ];
     return run(via, all, async ({ cluster, checks, patch }) => {
       const editor = await createToken(cluster, 'a');
-      expect(await patch({ Address: NEW }, '?move-checks=maybe')).toBe('400');
       for (const _attempt of [1, 2])
         expect(await patch({ Address: NEW, Port: 81 }, '', { token: editor.SecretID })).toBe('200');
       await deleteToken(cluster, editor);
@@ -66,13 +65,6 @@ describe.each(['gateway', 'client1'])('registered at %s', (via) => {
       ]);
     });
   });
-
-  test('move-checks is ignored, with a warning if it is false', () =>
-    run(via, [HTTP], async ({ cluster, checks, patch }) => {
-      expect(await patch({ Address: NEW }, '?move-checks')).toBe('200');
-      expect(await patch({ Port: 81 }, '?move-checks=false')).toContain('200move-checks has no effect');
-      await cluster.eventually(async () => expect((await checks())[0].Output).toContain(`${NEW}:81`));
-    }));
 
   test('a patch that would leave a check behind changes nothing', () =>
     run(via, [HTTP], async ({ cluster, patch }) => {

@@ -538,7 +538,6 @@ describe('doctor', () => {
     const plain = await runCli(['doctor'], target);
     expect(await runCli(['doctor', '-accept=disk-full'], target)).toEqual({ ...plain, code: 0 });
     expect(await runCli(['doctor', '-accept=readable-tokens'], target)).toEqual({ ...plain, code: 1 });
-    expect(await runCli(['doctor', '-accept=min-quorum'], target)).toEqual({ ...plain, code: 1 });
     expect(await runCli(['doctor', '-accept=disk-ful'], target)).toMatchObject({
       code: 1,
       out: '',

@@ -28,7 +28,7 @@ import { readFailedDatacenters } from './datacenters.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { isClusterFailure } from './failed-checks.ts';
 import type { FindingKind } from './finding.ts';
-import { FINDINGS, REMOVED_FINDINGS, WARNINGS } from './findings.ts';
+import { FINDINGS, WARNINGS } from './findings.ts';
 import { readGatewayConditions, readQueriedGateway } from './gateways.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport } from './load.ts';
@@ -97,7 +97,7 @@ export const command = defineCommand({
   async run({ flags, io, isGiven }) {
     const { accept, format, load: wantsLoad, ...clientFlags } = flags;
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
-    const known = [...FINDINGS, ...WARNINGS].map(({ name }) => name).concat(REMOVED_FINDINGS);
+    const known = [...FINDINGS, ...WARNINGS].map(({ name }) => name);
     const unknown = accept.find((name) => !known.includes(name));
     if (unknown !== undefined) throw new Error(`Unknown finding in -accept: ${JSON.stringify(unknown)}`);
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));

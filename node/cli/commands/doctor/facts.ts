@@ -54,7 +54,7 @@ export interface FailingLookups {
   readonly unknown: readonly string[];
 }
 
-/** The agent's `DebugConfig`. Releases before 0.4.0 report only the port. */
+/** The agent's `DebugConfig`. */
 export interface DnsDebugConfig {
   readonly DNSPort?: number;
   readonly DNSEnableTruncate?: boolean;

@@ -125,13 +125,3 @@ const ALL: readonly FindingKind[] = [
 
 export const FINDINGS = ALL.filter(({ severity }) => severity === 'problem');
 export const WARNINGS = ALL.filter(({ severity }) => severity === 'warning');
-
-/** Names that `-accept` ignores. */
-export const REMOVED_FINDINGS = [
-  'ambiguous-writes',
-  'incompatible-release',
-  'min-quorum',
-  'no-outage-discovery',
-  'no-ttl-resumption',
-  'no-undo',
-];

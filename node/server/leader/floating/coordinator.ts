@@ -14,7 +14,6 @@ import {
   type RelayedRecheck,
 } from '../../../rpc/floating-messages.ts';
 import { ISOLATED_TAG } from '../../../rpc/server-members.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nodeNoted } from '../../endpoints/history.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { Balancer } from './balancer.ts';
@@ -79,11 +78,11 @@ export class FloatingCoordinator {
 
   async exchange(request: ExchangeRequest): Promise<ExchangeResponse> {
     if (request.doubts.length > MAX_BATCH) throw refused(`at most ${MAX_BATCH} doubts fit in one exchange`);
-    const { context, mailboxes } = this.#parts;
+    const { mailboxes } = this.#parts;
     const response = mailboxes.exchange(request);
     if (mailboxes.isCurrent(request))
       for (const each of request.doubts) this.#opinions.examine(request.node, each);
-    return { ...(await response), level: clusterLevel(context.tables()) };
+    return response;
   }
 
   relay(heartbeat: RelayedHeartbeat): Promise<boolean> {

@@ -3,12 +3,10 @@
 import type { Timer } from '../../../../shared/env.ts';
 import { absentMachineOutput, isMachineCheck } from '../../../../shared/instances/machine-checks.ts';
 import type { FloatingMove, FloatingPlace, FloatingResult } from '../../../../shared/model/floating.ts';
-import { AWAITS_MACHINE_LEVEL } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
 import { floatingAssign, floatingList, floatingResults } from '../../../rpc/endpoints.ts';
 import { currentParts } from '../../../state/catalog/floating-records.ts';
 import { BULK_THRESHOLD } from '../../../state/change.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
@@ -200,7 +198,6 @@ export class Failover {
 
 function suspensionsOf(tables: Tables, record: FloatingRecord): FloatingResult[] {
   const { generation } = record;
-  const hasField = clusterLevel(tables) >= AWAITS_MACHINE_LEVEL;
   return currentParts(tables, record).flatMap(({ checks, service }) => {
     const output = absentMachineOutput(service.Address);
     return checks
@@ -211,7 +208,7 @@ function suspensionsOf(tables: Tables, record: FloatingRecord): FloatingResult[]
         checkId: check.CheckID,
         status: 'critical',
         output,
-        ...(hasField && { wait: { awaitsMachine: true } }),
+        wait: { awaitsMachine: true },
       }));
   });
 }
