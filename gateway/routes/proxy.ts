@@ -16,7 +16,11 @@ import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstr
 import { listServices } from './tagged-services.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/call.ts';
-import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/in-front-of-consul.ts';
+import {
+  hastyCheckRefusal,
+  namedAgentUnreachable,
+  withSessionWarning,
+} from './virtual-agent/in-front-of-consul.ts';
 import { unknownAgent } from './virtual-agent/messages.ts';
 import { durationOf, sendTimed } from './virtual-agent/timed-maintenance.ts';
 import { FLOATING, NODE_HEADER, routingOf } from './virtual-agent/virtual-agent.ts';
@@ -151,6 +155,8 @@ function callAgent(
   request: PoolRequest,
   name: string | undefined,
 ): Promise<UpstreamResponse> {
+  const refusal = services.poller.backend().kind === 'consul' ? hastyCheckRefusal(request) : undefined;
+  if (refusal !== undefined) return Promise.resolve(refusal);
   if (durationOf(request) === undefined) return routeAgentCall(services, request, name);
   return sendTimed(services, request, (timed) => routeAgentCall(services, timed, name));
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { floatingMistakes } from './mistakes.ts';
+import { durationRefusal, floatingMistakes } from './mistakes.ts';
 
 const machinesAt = (...addresses) =>
   addresses.map((address) => ({ address, runsScripts: address !== '10.0.0.2' }));
@@ -37,3 +37,23 @@ test.each([[['10.0.0.1']], [['10.0.0.1', '10.0.0.1']], [['127.0.0.1', '127.0.0.2
     expect(rulesOf(fields, machinesAt(...addresses))).toEqual([]);
   },
 );
+
+test.each([
+  [{ Check: { TCP: 'a:1', Timeout: 5 } }, '"Timeout": "5s"'],
+  [{ Checks: [{ TTL: 1e9 }, { TTL: 30 }] }, '"TTL": "30s"'],
+  [{ Check: { HTTP: 'http://a', Timeout: 5000 } }, '"Timeout": "5000ms"'],
+  [{ Connect: { SidecarService: { Check: { TTL: 999_999 } } } }, '"TTL": "999999ms"'],
+])('%j is refused with the form %s', (fields, form) => {
+  expect(durationRefusal(fields)).toContain(form);
+});
+
+test.each([
+  { TCP: 'a:1', Timeout: 1e6 },
+  { TCP: 'a:1', Timeout: 0 },
+  { TCP: 'a:1', Timeout: -1 },
+  { TCP: 'a:1', Interval: 10, DeregisterCriticalServiceAfter: 60 },
+  { TTL: 1e9, Timeout: 5 },
+  { AliasService: 'a', Timeout: 5 },
+])('the check %j can pass, and is not refused', (Check) => {
+  expect(durationRefusal({ Check })).toBeUndefined();
+});

@@ -8,7 +8,7 @@ import { NS_PER_MS } from '../formats/durations.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { Mistake } from '../model/instance-definition.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
-import { isScript } from './check-kinds.ts';
+import { checkKind, isScript } from './check-kinds.ts';
 import { isLocalAddress, probesLocalhost } from './local-checks.ts';
 import { examinesOwnMachine, isOneMachine, type Machine, machineAt } from './machine-checks.ts';
 import { quoted } from './passwords.ts';
@@ -136,6 +136,24 @@ export function checkMistakes(check: CheckDefinition): string[] {
       ? `a check's ${field} is ${ns} nanoseconds; write it with a unit, such as "5s"`
       : [];
   });
+}
+
+/**
+ * Why a registration through a gateway is refused, or undefined: a check with a `Timeout` or `TTL` below 1 ms can never
+ * pass. Stored definitions are not held to this rule.
+ */
+export function durationRefusal(
+  definition: Pick<ServiceDefinition, 'Check' | 'Checks' | 'Connect'>,
+): string | undefined {
+  for (const check of [definition, definition.Connect?.SidecarService ?? {}].flatMap(checksOf)) {
+    const kind = checkKind(check);
+    // TTL and alias checks ignore their `Timeout`.
+    const field = kind === 'ttl' || kind === 'alias' ? 'TTL' : 'Timeout';
+    const ns = check[field] ?? 0;
+    if (ns > 0 && ns < NS_PER_MS)
+      return `A check's ${field} is ${ns} nanoseconds, so it could never pass. Write it with a unit, such as "${field}": "${ns}${ns < 1000 ? 's' : 'ms'}".`;
+  }
+  return undefined;
 }
 
 /** Correcting a malformed address replaces no host. */

@@ -3,7 +3,7 @@
 import { unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
-import { checkMistakes } from '../../../shared/instances/mistakes.ts';
+import { checkMistakes, durationRefusal } from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
@@ -61,6 +61,8 @@ async function register(request: HttpRequest): Promise<Reply> {
   const agent = agentOf(request);
   const service = agent.services().get(serviceId);
   const floats = service !== undefined && agent.isFloating(service.ID);
+  const refusal = (floats || request.isFromGateway) && durationRefusal({ Check: check });
+  if (refusal) throw badRequest(refusal);
   const placed = floats ? await admittedCheck(request, service, check) : check;
   return done(agent.registerCheck(caller, withToken(placed, request)), checkMistakes(check));
 }

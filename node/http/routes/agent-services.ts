@@ -9,7 +9,7 @@ import { renderJson } from '../../../shared/formats/json.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
-import { mistakesOf } from '../../../shared/instances/mistakes.ts';
+import { durationRefusal, mistakesOf } from '../../../shared/instances/mistakes.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
@@ -144,6 +144,8 @@ async function register(request: HttpRequest): Promise<Reply> {
   const sidecarCaller = sidecarToken ? await request.context.dependencies.callers(sidecarToken) : undefined;
   const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
   const isFloating = isFloatingRequest(request);
+  const refusal = (isFloating || request.isFromGateway) && durationRefusal(definition);
+  if (refusal && !request.query.has('restored')) throw badRequest(refusal);
   const cas = casOf(request);
   const present = agent.services().get(definition.ID ?? definition.Name);
   const floats = (isFloating || cas !== undefined) && (present === undefined || agent.isFloating(present.ID));

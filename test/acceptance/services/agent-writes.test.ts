@@ -159,7 +159,7 @@ describe('mistakes', () => {
   test.each([
     [{ Address: '198.51.100.3:9100' }, 'the address "198.51.100.3:9100" is not a host name'],
     [{ Address: 'http://198.51.100.3' }, 'the address "http://198.51.100.3" is not a host name'],
-    [{ Check: slow }, "a check's Timeout is 5 nanoseconds"],
+    [{ Check: { ...slow, Timeout: '1s', Interval: 5 } }, "a check's Interval is 5 nanoseconds"],
   ])('%j gets the same words from the API, doctor and apply', async (fields, text) => {
     const accepted = { ...OK, warning: expect.stringContaining(text) };
     expect(await put(strict, 'service/register', { Name: 'floats', ...fields })).toEqual(accepted);
@@ -170,9 +170,25 @@ describe('mistakes', () => {
     const file = fileWith({
       Name: 'applied',
       ...fields,
-      ...('Check' in fields && { Check: { ...slow, Timeout: '5ns' } }),
+      ...('Check' in fields && { Check: { ...slow, Timeout: '1s', Interval: '5ns' } }),
     });
     expect((await cluster.cli(strict, ['apply', '-check', '-owner=a', '-f', file])).output).toContain(text);
+  });
+
+  test('a Timeout or TTL without a unit is refused through a gateway, and only there', async () => {
+    const refused = (form) => ({ status: 400, text: expect.stringContaining(form), warning: null });
+    const service = { Name: 'hasty', Address: '127.0.0.1' };
+    expect(await put(strict, 'service/register', { ...service, Check: slow })).toEqual(refused('"5s"'));
+    expect(await put(strict, 'service/register', service)).toEqual(OK);
+    const added = { Name: 'beat', ServiceID: 'hasty', TTL: 30 };
+    expect(await put(strict, 'check/register', added)).toEqual(refused('"30s"'));
+    expect(await cluster.call(strict, 'health/checks/hasty')).toEqual([]);
+
+    const own = { ...service, ID: 'hasty-own', Check: slow };
+    expect(await put(cluster.clients[0], 'service/register', own)).toMatchObject({ status: 200 });
+    expect(await put(strict, 'service/register', own)).toEqual(refused('"5s"'));
+    expect(await cluster.call(cluster.clients[0], 'agent/checks')).toHaveProperty(['service:hasty-own']);
+    for (const id of ['hasty', 'hasty-own']) await put(strict, `service/deregister/${id}`);
   });
 
   test('a host that replaces another is reported until both have their own ID', async () => {

@@ -218,6 +218,18 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
     expect(gateway.process.output().match(/using \d/g)).toHaveLength(1);
   });
 
+  test('a Timeout or TTL without a unit is refused', async () => {
+    await using gateway = await startGateway(cluster, STANDALONE);
+    await registerAt(healthy, 'hasty');
+    for (const [path, body] of [
+      ['service/register', { Name: 'hasty', Address: '127.0.0.1', Check: { ttl: 30 } }],
+      ['check/register', { Name: 'beat', ServiceID: 'hasty', TTL: 30 }],
+    ]) {
+      const reply = await gateway.put(`agent/${path}`, body);
+      expect([reply.status, reply.text]).toEqual([400, expect.stringContaining('"TTL": "30s"')]);
+    }
+  });
+
   test('the same ID on several hosts is refused', async () => {
     await using gateway = await startGateway(cluster, STANDALONE);
     for (const agent of [healthy, failing])
