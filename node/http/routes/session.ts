@@ -58,12 +58,19 @@ async function create(request: HttpRequest): Promise<Reply> {
     ...effectiveChecks(NodeChecks, Checks),
   };
   const ID = await write(request, sessionCreate, args);
-  const isEndless = Checks === null && args.NodeChecks.length === 0 && !hasOwnEnd;
-  return jsonReply({ ID }, request.isPretty, warningHeaders(isEndless ? [ENDLESS] : []));
+  const watched = [...args.NodeChecks, ...(args.Checks ?? [])];
+  const warnings = [
+    ...(Checks === null && watched.length === 0 ? [NULL_CHECKS] : []),
+    ...(isFloating && isOnlyLiveness(watched) ? [NO_DEFAULT_CHECK] : []),
+  ];
+  return jsonReply({ ID }, request.isPretty, warningHeaders(hasOwnEnd ? [] : warnings));
 }
 
-const ENDLESS =
+const NULL_CHECKS =
   'With "Checks": null and no TTL, this session and its locks outlive a failure of their holder. Set a TTL, or name a check.';
+
+const NO_DEFAULT_CHECK =
+  'Through a gateway a session has no node, so without a TTL it and its locks outlive a failure of their holder. Set a TTL and renew the session, or set Node.';
 
 const NO_NODE_TO_WATCH =
   'A session that is created through a gateway has no node, so serfHealth would never end it. Set "Node" to the node whose failure should end it, or set a "TTL" and renew the session.';
@@ -82,8 +89,11 @@ function hasTtl(text: string): boolean {
 
 /** An empty `Checks` overrides `NodeChecks`. */
 function namesOnlyLiveness({ Checks, NodeChecks }: Static<typeof SessionRequest>): boolean {
-  const named = Checks?.length === 0 ? [] : [...(Checks ?? []), ...(NodeChecks ?? [])];
-  return named.length > 0 && named.every((id) => id.toLowerCase() === 'serfhealth');
+  return Checks?.length !== 0 && isOnlyLiveness([...(Checks ?? []), ...(NodeChecks ?? [])]);
+}
+
+function isOnlyLiveness(checkIds: readonly string[]): boolean {
+  return checkIds.length > 0 && checkIds.every((id) => id.toLowerCase() === 'serfhealth');
 }
 
 /** Reconciles the deprecated `Checks` with `NodeChecks`. A null `Checks` removes only the default check. */

@@ -180,6 +180,21 @@ describe('session', () => {
     expect(/outlive a failure/.test(headers['x-proconsul-warning'] ?? '')).toBe(isWarned);
   });
 
+  test.each([
+    ['', true],
+    ['{"Name":"leader"}', true],
+    ['{"Name":"leader","TTL":"10s"}', false],
+    ['{"Node":"n1"}', false],
+    ['{"NodeChecks":["serfHealth","a"]}', false],
+    ['{"Checks":["a"]}', false],
+    ['{"ServiceChecks":[{"ID":"a"}]}', false],
+    ['{"Checks":[]}', false],
+  ])('create %s through a gateway warns that nothing ends the session: %s', async (body, isWarned) => {
+    const floating = { 'X-Proconsul-Floating': '1' };
+    const { headers, status } = await send(server, 'PUT', '/v1/session/create', { body, headers: floating });
+    expect([status, /outlive a failure/.test(headers['x-proconsul-warning'] ?? '')]).toEqual([200, isWarned]);
+  });
+
   test('destroy and renew', async () => {
     expect(await put('/v1/session/destroy/x?dc=dc2')).toMatchObject({ status: 200, text: 'true' });
     expect(server.backend.lastCall()).toMatchObject({ args: { id: 'x' }, options: { datacenter: 'dc2' } });
