@@ -8,15 +8,22 @@ import {
 } from '../../shared/catalog/tagged-services.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { renderJson } from '../../shared/formats/json.ts';
-import { warningHeaders } from '../../shared/http/warning-header.ts';
-import { headerOf, isRecord, parseJson, type UpstreamResponse, withoutHeaders } from '../http/message.ts';
+import {
+  headerOf,
+  isRecord,
+  parseJson,
+  textResponse,
+  type UpstreamResponse,
+  withoutHeaders,
+} from '../http/message.ts';
 import { splitTarget, withoutQuery, withQuery } from '../http/target.ts';
 import { type Dispatch, type PoolRequest, redirected, withoutWait } from '../upstream/request.ts';
 
 const ENCODING = new Set(['accept-encoding']);
 const REPLACED = new Set(['content-length', 'x-consul-index']);
-const FILTER_IGNORED =
-  'This Consul cannot filter the list of services, so the tags may be on different instances';
+const CANNOT_FILTER =
+  'This Consul cannot tell whether several tags are on one instance. List the services with one tag, or read each with /v1/catalog/service/NAME?tag=A&tag=B.';
+const MATCHES_NOTHING = 'ServiceID == a and ServiceID != a';
 
 export function listServices(read: Dispatch, request: PoolRequest): Promise<UpstreamResponse> {
   const parameters = new URLSearchParams(splitTarget(request.target).query);
@@ -36,28 +43,31 @@ async function listTagged(
   const untagged = redirected({ ...request, headers }, withoutQuery(request.target, 'tag'));
   const whole = await read(untagged);
   if (whole.status !== 200) return whole;
-  const respond = (services: ServiceTags, index: number, warnings: readonly string[] = []) => ({
+  const respond = (services: ServiceTags, index: number) => ({
     status: 200,
-    headers: [
-      ...withoutHeaders(whole.headers, REPLACED),
-      'X-Consul-Index',
-      `${index}`,
-      ...warningHeaders(warnings),
-    ],
+    headers: [...withoutHeaders(whole.headers, REPLACED), 'X-Consul-Index', `${index}`],
     body: new TextEncoder().encode(renderJson(services, parameters.has('pretty'))),
   });
+  const readFiltered = (filter: string) =>
+    read(
+      withoutWait({ ...untagged, target: withQuery(untagged.target, 'filter', encodeURIComponent(filter)) }),
+    );
 
   const candidates = servicesWithTags(await servicesIn(whole), tags);
   const filter = sameInstanceFilter(candidates, tags, parameters.get('filter') ?? '');
   if (filter === undefined) return respond(candidates, indexOf(whole));
-  const target = withQuery(untagged.target, 'filter', encodeURIComponent(filter));
-  const narrowed = await read(withoutWait({ ...untagged, target }));
+  const narrowed = await readFiltered(filter);
   if (narrowed.status !== 200) return narrowed;
   const filtered = await servicesIn(narrowed);
-  const isIgnored = Object.keys(servicesWithTags(filtered, tags)).length < Object.keys(filtered).length;
+  // A filter that has removed no candidate does not show that it was applied.
+  if (Object.keys(filtered).length >= Object.keys(candidates).length) {
+    const probe = await readFiltered(MATCHES_NOTHING);
+    if (probe.status !== 200) return probe;
+    if (Object.keys(await servicesIn(probe)).length > 0) return textResponse(400, CANNOT_FILTER);
+  }
   // A stale second response may be the older one. Its index makes a watcher read again.
   const index = Math.min(indexOf(whole), indexOf(narrowed));
-  return respond(confirmedServices(candidates, filtered), index, isIgnored ? [FILTER_IGNORED] : []);
+  return respond(confirmedServices(candidates, filtered), index);
 }
 
 /** Agents are trusted to follow the API schema, so only the top-level object is checked. */

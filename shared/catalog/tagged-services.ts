@@ -1,6 +1,6 @@
 /**
- * Applies `?tag` to the list of `/v1/catalog/services`. Agents and gateways do this themselves, because the servers
- * of Consul and of older releases cannot. Tags are case-insensitive, as in a lookup of one service.
+ * Applies `?tag` to the list of `/v1/catalog/services`. Agents and gateways do this themselves, because Consul's
+ * servers cannot. Tags are case-insensitive, as in a lookup of one service.
  */
 
 /** The tags of all instances, by service name. */
