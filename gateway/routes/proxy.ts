@@ -13,6 +13,7 @@ import { queryValue, splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
+import { asksForPassing, listPassing } from './passing-instances.ts';
 import { listServices } from './tagged-services.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/call.ts';
@@ -143,6 +144,7 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
 
 function callServers({ cached, poller }: Dependencies, request: PoolRequest): Promise<UpstreamResponse> {
   if (request.kind.operation?.listsServices) return listServices(cached, request);
+  if (poller.backend().kind === 'consul' && asksForPassing(request)) return listPassing(cached, request);
   const pending = cached(request);
   if (request.kind.prefer.kind !== 'client') return pending;
   return pending.then((response) =>

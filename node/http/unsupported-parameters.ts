@@ -11,7 +11,7 @@ import type { Reply } from './reply.ts';
 import type { HttpRequest } from './request.ts';
 import { maskedUrl, peerOf } from './request-log.ts';
 
-const WARNING = '?passing has no effect on the catalog; /v1/health/service/NAME?passing filters by health';
+const WARNING = '?passing has no effect on this read; /v1/health/service/NAME?passing filters by health';
 const LOG_INTERVAL_MS = 60_000;
 
 export interface RefusedParameter {
@@ -71,7 +71,7 @@ export function rejectUnsupportedParameters(
   if (unknown !== undefined) throw badRequest(unknown.text);
 }
 
-/** Programs written for Consul send `?passing` with catalog reads, so those succeed with a warning. */
+/** Programs written for Consul send `?passing` with any catalog read, so those that list no service's instances succeed with a warning. */
 export function passingWarner(
   log: Logger,
   clock: Clock,
@@ -79,12 +79,17 @@ export function passingWarner(
   let nextLogMs = Number.NEGATIVE_INFINITY;
   return (request, incoming, reply) => {
     if (reply.status !== 200 || !isCatalogRead(request) || !request.query.has('passing')) return reply;
+    if (/^\/v1\/catalog\/(?:service|connect)\//.test(request.path)) return reply;
     if (clock.monotonicMs() >= nextLogMs) {
       nextLogMs = clock.monotonicMs() + LOG_INTERVAL_MS;
       log.warn(WARNING, { url: maskedUrl(incoming.url ?? ''), from: peerOf(incoming) });
     }
-    return { ...reply, headers: [...reply.headers, 'X-Proconsul-Warning', WARNING] };
+    return withPassingWarning(reply);
   };
+}
+
+export function withPassingWarning(reply: Reply): Reply {
+  return { ...reply, headers: [...reply.headers, 'X-Proconsul-Warning', WARNING] };
 }
 
 function isCatalogRead({ method, path }: HttpRequest): boolean {

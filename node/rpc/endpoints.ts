@@ -104,16 +104,21 @@ const ListModifiers = struct('', modifiers);
 export type ListModifiers = Static<typeof ListModifiers>;
 export const NO_MODIFIERS: ListModifiers = { filter: '', near: '', nodeMeta: {} };
 
-const ServiceArgs = struct('', {
+const instanceArgs = {
   ...modifiers,
   service: text('Service name, case-insensitive.'),
   tags: listOf(text(), 'Required tags, case-insensitive.'),
+};
+
+const ServiceArgs = struct('', {
+  ...instanceArgs,
   kind: choice('connect: proxies and native instances for the service.', 'service', 'connect'),
+  passingOnly: optional(bool('Only instances whose checks all pass.', { level: 11 })),
 });
 export type ServiceArgs = Static<typeof ServiceArgs>;
 
 const HealthServiceArgs = struct('', {
-  ...ServiceArgs.fields,
+  ...instanceArgs,
   kind: choice('ingress: gateways that expose the service.', 'service', 'connect', 'ingress'),
   passingOnly: bool('Only instances whose checks all pass.'),
 });

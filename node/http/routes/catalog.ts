@@ -7,6 +7,7 @@ import {
 } from '../../../shared/catalog/tagged-services.ts';
 import { CatalogDeregistration, CatalogRegistration } from '../../../shared/model/catalog.ts';
 import { FINAL_HEADER } from '../../../shared/model/final-removals.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
@@ -20,6 +21,7 @@ import {
   catalogServiceChanges,
   catalogServiceNodes,
   configEntryList,
+  type ServiceArgs,
 } from '../../rpc/endpoints.ts';
 import { explainKeyRefusal } from '../meta-key-hint.ts';
 import {
@@ -36,7 +38,8 @@ import {
 import { readOptions } from '../read-options.ts';
 import { booleanReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { serveInstances } from './instance-changes.ts';
+import { withPassingWarning } from '../unsupported-parameters.ts';
+import { passingOnly, serveInstances } from './instance-changes.ts';
 import {
   callOptions,
   decodeCatalogBody,
@@ -101,7 +104,13 @@ function listServices(request: HttpRequest): Promise<Reply> {
 function serviceNodes(request: HttpRequest, kind: 'service' | 'connect'): Promise<Reply> {
   const service = requiredPathParameter(request, 'Missing service name', DISCOVERY);
   const args = { ...listModifiers(request), service, tags: tagsOf(request, kind), kind };
-  return serveInstances(request, catalogServiceNodes, catalogServiceChanges, args);
+  const serve = (given: ServiceArgs) =>
+    serveInstances(request, catalogServiceNodes, catalogServiceChanges, given);
+  if (!passingOnly(request)) return serve(args);
+  // Servers of 0.11.0 cannot apply it.
+  return serve({ ...args, passingOnly: true }).then((reply) =>
+    isUpgradeRequired(reply.error) ? serve(args).then(withPassingWarning) : reply,
+  );
 }
 
 const NO_TAGS: string[] = [];

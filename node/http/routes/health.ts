@@ -1,7 +1,5 @@
 /** `/v1/health/*`. */
 
-import { badRequest } from '../../../shared/errors.ts';
-import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import {
   healthChecksInState,
   healthNodeChecks,
@@ -10,11 +8,10 @@ import {
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
 import { DISCOVERY, listModifiers, serveRead } from '../read.ts';
-import { readOptions } from '../read-options.ts';
 import type { Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { tagsOf } from './catalog.ts';
-import { serveInstances } from './instance-changes.ts';
+import { passingOnly, serveInstances } from './instance-changes.ts';
 import { requiredPathParameter, withoutNamespaces } from './parts.ts';
 
 export const healthHandlers = withoutNamespaces({
@@ -44,15 +41,4 @@ function instances(request: HttpRequest, kind: 'service' | 'connect' | 'ingress'
     passingOnly: passingOnly(request),
   };
   return serveInstances(request, healthServiceNodes, healthServiceChanges, args);
-}
-
-/** `?passing`: an empty value is true. */
-function passingOnly(request: HttpRequest): boolean {
-  const value = request.query.get('passing');
-  if (value === undefined) return false;
-  if (value === '') return true;
-  const parsed = parseBool(value);
-  if (parsed !== undefined) return parsed;
-  readOptions(request, DISCOVERY);
-  throw badRequest('Invalid value for ?passing');
 }

@@ -5,6 +5,7 @@ import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { RESTRICTING_PARAMETERS } from '../../../shared/model/api/parameters.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
@@ -368,7 +369,7 @@ test.each(RESTRICTING_PARAMETERS)('the remedies for $name are valid', ({ name, e
   for (const [schema, expression] of filters) expect(() => compileFilter(schema, expression)).not.toThrow();
 });
 
-test('a catalog read ignores ?passing, with a header each time and a log line once a minute', async () => {
+test('a catalog read of other things than instances ignores ?passing, with a header each time and a log line once a minute', async () => {
   const warn = vi.fn();
   const own = await startTestServer({}, { log: { ...silentLogger, isEnabled: () => false, warn } });
   onTestFinished(() => own.server.close());
@@ -378,15 +379,22 @@ test('a catalog read ignores ?passing, with a header each time and a log line on
     const { status, headers } = await send(own, 'GET', `/v1/catalog/${path}`);
     return [status, headers['x-proconsul-warning']];
   };
-  for (const path of ['service/web?passing&token=secret', 'service/web?passing=true&cached', 'nodes?passing'])
+  for (const path of ['nodes?passing&token=secret', 'nodes?passing=true'])
     expect(await read(path)).toEqual([200, expect.stringContaining('/v1/health/service/')]);
-  expect(await read('service/web?cached')).toEqual([200, undefined]);
-  expect(warn.mock.calls).toMatchObject([
-    [/passing/, { url: '/v1/catalog/service/web?passing&token=<hidden>' }],
-  ]);
+  expect(await read('service/web?passing')).toEqual([200, undefined]);
+  expect(warn.mock.calls).toMatchObject([[/passing/, { url: '/v1/catalog/nodes?passing&token=<hidden>' }]]);
   own.env.clock.advance(60_000);
   await read('nodes?passing');
   expect(warn).toHaveBeenCalledTimes(2);
+});
+
+test('instances are listed unfiltered, with a warning, until all servers can apply ?passing', async () => {
+  server.backend.stub('Catalog.ServiceNodes', ({ passingOnly }) => {
+    if (passingOnly) throw upgradeRequired('this request', 11, ['s2']);
+    return [];
+  });
+  const { headers, status } = await send(server, 'GET', '/v1/catalog/service/web?passing');
+  expect([status, headers['x-proconsul-warning']]).toEqual([200, expect.stringContaining('no effect')]);
 });
 
 test.each(['/v1/exported-services', '/v1/peerings'])('%s is empty, and can be watched', async (path) => {

@@ -30,6 +30,7 @@ import { listNodes, listServices, nodeServices, serviceNodes } from '../../state
 import { withoutEmptyFields } from '../../state/catalog/catalog-records.ts';
 import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog/catalog-writes.ts';
 import { isBulkReport, reportChecks } from '../../state/catalog/check-reports.ts';
+import { passingServiceNodes } from '../../state/catalog/health-queries.ts';
 import { requireEntriesFit } from '../../state/catalog/instance-size.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -136,7 +137,8 @@ export const catalogHandlers = [
 ];
 
 function listInstances(tables: Tables, args: ServiceArgs): Steps<QueryResult<ServiceNode[]>> {
-  const result = serviceNodes(tables, args.service, args.kind, args.tags, args.nodeMeta);
+  const query = args.passingOnly ? passingServiceNodes : serviceNodes;
+  const result = query(tables, args.service, args.kind, args.tags, args.nodeMeta);
   return filteredAndSorted(tables, result, ServiceNode, args, (instance) => instance.Node);
 }
 

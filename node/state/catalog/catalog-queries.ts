@@ -225,7 +225,7 @@ function hasTags(service: Service, wantedLowerCase: readonly string[]): boolean 
 }
 
 /** Assigns the fields that follow an optional one, because a spread in the middle of a literal is ten times slower. */
-function flatService(node: Node, service: Service): ServiceNode {
+export function flatService(node: Node, service: Service): ServiceNode {
   const flat: { -readonly [Field in keyof ServiceNode]?: ServiceNode[Field] } = {
     ID: node.ID,
     Node: node.Node,

@@ -1,6 +1,6 @@
 /** Reads of health: checks by node, service and state, and instances with their checks. */
 
-import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
+import type { HealthCheck, HealthEntry, ServiceNode } from '../../../shared/model/catalog.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { keysUnder, nameKey } from '../collections/byte-text.ts';
 import { ALL, type KeyRange, type OrderedMap } from '../collections/ordered-map.ts';
@@ -9,7 +9,7 @@ import type { InstanceRecord, NodeRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';
 import { type Topic, topic } from '../topics.ts';
 import type { NodeMeta, ServiceKind } from './catalog-queries.ts';
-import { hasMeta, instancesIndex, instancesOf, instancesTopic } from './catalog-queries.ts';
+import { flatService, hasMeta, instancesIndex, instancesOf, instancesTopic } from './catalog-queries.ts';
 import { checksOn, PASSING, passes } from './checks.ts';
 
 /** All checks on a node, ordered by check ID. */
@@ -60,6 +60,26 @@ export function* serviceHealth(
     indexOf: instancesIndex(service, kind, 'health'),
     topics: [instancesTopic(service, kind)],
     weightBytes: 120 * value.length,
+  };
+}
+
+/** `serviceNodes`, with only the instances whose checks all pass. */
+export function* passingServiceNodes(
+  tables: Tables,
+  service: string,
+  kind: ServiceKind,
+  tags: readonly string[],
+  nodeMeta: NodeMeta,
+): Steps<QueryResult<ServiceNode[]>> {
+  const found = yield* instancesOf(tables, service, kind, tags, nodeMeta, (node, instance) =>
+    isPassing(healthEntry(node, instance)) ? flatService(node.node, instance.service) : undefined,
+  );
+  const value = found.filter((each) => each !== undefined);
+  return {
+    value,
+    indexOf: instancesIndex(service, kind, 'health'),
+    topics: [instancesTopic(service, kind)],
+    weightBytes: 320 * value.length,
   };
 }
 

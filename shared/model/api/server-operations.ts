@@ -97,7 +97,7 @@ export const SERVER_OPERATIONS = {
     'storable',
     'Instances of a service.',
     listOf(ServiceNode),
-    [...LISTING, 'cached', 'tag'],
+    [...INSTANCES, 'tag'],
     SERVICE_LOOKUP,
   ),
   catalogConnect: get(
@@ -105,7 +105,7 @@ export const SERVER_OPERATIONS = {
     'storable',
     `Mesh proxies of a service. ${TAG_IS_IGNORED}`,
     listOf(ServiceNode),
-    [...LISTING, 'cached', 'tag'],
+    [...INSTANCES, 'tag'],
     SERVICE_LOOKUP,
   ),
   catalogNode: get(

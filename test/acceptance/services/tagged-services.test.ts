@@ -1,5 +1,5 @@
 /**
- * `/v1/catalog/services?tag=` at an agent, and through gateways in front of Proconsul and of Consul.
+ * `/v1/catalog/services?tag=` and `/v1/catalog/service/NAME?passing` at an agent, and through gateways in front of Proconsul and of Consul.
  *
  * @module-tag default-tier
  */
@@ -14,7 +14,6 @@ import {
   type Gateway,
   startConsulCluster,
   startGateway,
-  warningsOf,
 } from '../consul/gateway/installation.ts';
 import { installPackage, WORKER } from '../gateway-runtimes.ts';
 
@@ -74,6 +73,12 @@ for (const kind of ['Proconsul', 'Consul'])
         return Object.fromEntries(Object.entries(listed).map(([name, tags]) => [name, tags.sort()]));
       };
 
+      const expectRefusal = async (query, token?) =>
+        expect(await send(query, token)).toMatchObject({
+          status: 400,
+          text: expect.stringContaining('/v1/catalog/service/NAME?tag='),
+        });
+
       test('one tag selects services in any letter case, with all their tags', async () => {
         for (const query of ['tag=edge', 'tag=EDGE&tag=edge&stale', 'tag=edge&tag=&cached'])
           expect(await list(query)).toEqual({ both: BOTH, split: SPLIT });
@@ -83,27 +88,60 @@ for (const kind of ['Proconsul', 'Consul'])
         expect((await send('tag=edge&dc=nowhere')).status).toBeGreaterThanOrEqual(500);
       });
 
-      test('several tags must be on one instance, or a warning says that Consul cannot tell', async () => {
-        expect(warningsOf(await send('tag=edge&tag=blue')) === '').toBe(canFilter);
-        if (!canFilter) return;
+      test('several tags must be on one instance, or are refused where Consul cannot tell', async () => {
+        if (!canFilter) return expectRefusal('tag=edge&tag=blue');
         for (const other of ['blue', ODD])
           expect(await list(`tag=edge&tag=${encodeURIComponent(other)}`)).toEqual({ both: BOTH });
         expect(await list('tag=edge&tag=blue&filter=ServiceID==none or ServiceName==split')).toEqual({});
       });
 
+      test('passing omits failing instances, also for a blocking query and a filter', async () => {
+        const Service = `checked-${entry}`;
+        const setStatus = (ID, Status) =>
+          cluster.call(cluster.agents[0], 'catalog/register', {
+            Node: `rack-${entry}`,
+            Address: '127.0.0.9',
+            Service: { ID, Service, Port: 80 },
+            Check: { CheckID: ID, Name: ID, ServiceID: ID, Status },
+          });
+        const read = (query) =>
+          request(`${urls[entry]}/v1/catalog/service/${Service}?${query}`, { token: cluster.token });
+        const idsIn = ({ text }) => JSON.parse(text).map(({ ServiceID }) => ServiceID);
+        for (const [ID, Status] of Object.entries({
+          a: 'passing',
+          b: 'warning',
+          c: 'critical',
+          d: 'passing',
+        }))
+          await setStatus(ID, Status);
+        let reply = await read('passing');
+        expect([idsIn(reply), reply.headers.get('x-proconsul-warning')]).toEqual([['a', 'd'], null]);
+        expect(idsIn(await read('passing=true&cached&filter=ServiceID!=a'))).toEqual(['d']);
+        expect(idsIn(await read('passing=false'))).toEqual(['a', 'b', 'c', 'd']);
+        expect((await read('passing=maybe')).status).toBe(400);
+
+        const next = () => read(`passing&index=${reply.headers.get('x-consul-index')}&wait=10m`);
+        const waiting = next();
+        await setStatus('c', 'passing');
+        for (reply = await waiting; idsIn(reply).length === 2; ) reply = await next();
+        expect(idsIn(reply)).toEqual(['a', 'c', 'd']);
+      });
+
       test('a token sees only its services, and needs no node:read', async () => {
         const token = await createToken(cluster, `reader-${entry}`, 'service "both" { policy = "read" }');
-        for (const query of ['tag=edge', 'tag=edge&tag=blue'])
-          expect(await list(query, token)).toEqual({ both: BOTH });
+        expect(await list('tag=edge', token)).toEqual({ both: BOTH });
+        if (canFilter) expect(await list('tag=edge&tag=blue', token)).toEqual({ both: BOTH });
+        else await expectRefusal('tag=edge&tag=blue', token);
       });
 
       test.each(['', '&stale'])(
         "a blocking query%s sees a change that keeps the service's tags",
         async (mode) => {
+          if (!canFilter) return expectRefusal(`tag=edge&tag=blue${mode}`);
           await register('moved-1', ['x']);
           await register('moved-2', ['y']);
           const query = `tag=x&tag=y${mode}`;
-          await eventually(async () => !canFilter || !('moved' in (await list(query))));
+          await eventually(async () => !('moved' in (await list(query))));
           let reply = await send(query);
           const next = () => send(`${query}&index=${reply.headers.get('x-consul-index')}&wait=10m`);
           const waiting = next();
