@@ -81,7 +81,7 @@ beforeEach(() => {
     env,
     metrics: createServerMetrics(new Metrics()),
     guard: undefined,
-    aclRouter: undefined,
+    homeRouter: undefined,
   };
   writeOptions = {
     ...shared,
@@ -118,8 +118,8 @@ describe('writes', () => {
   test("to a token wait for the leader, if only a new server's state could tell its datacenter", async () => {
     const name = 'ACL.TokenDelete';
     raft.isNew = () => true;
-    const aclRouter = () => (raft.isNew() ? 'primary' : 'dc1');
-    const path = new WritePath({ ...writeOptions, aclRouter, handlers: new Map([[name, WRITE]]) });
+    const homeRouter = () => (raft.isNew() ? 'primary' : 'dc1');
+    const path = new WritePath({ ...writeOptions, homeRouter, handlers: new Map([[name, WRITE]]) });
     const write = path.apply({ ...WRITE_CALL, name });
     await env.clock.advanceAsync(1000);
     raft.isNew = () => false;

@@ -19,8 +19,8 @@ import { Hold } from '../rpc/hold.ts';
 import { type RpcReply, type RpcRequest, requestOf } from '../rpc/messages.ts';
 import { isTransportFailure, mayRetry, type RetryKind } from '../rpc/rpc-errors.ts';
 import type { ServerMember } from '../rpc/server-members.ts';
-import type { AclRouter } from './acl-routing.ts';
 import type { Datacenters } from './datacenters.ts';
+import type { HomeRouter } from './home-routing.ts';
 import { type Leadership, notLeader } from './leadership.ts';
 
 /** Maximum servers of a remote datacenter tried per request. */
@@ -66,9 +66,9 @@ export class Routing {
   }
 
   /** Redirects a local ACL request to the datacenter that owns the object. */
-  routeAcl<C extends Pick<RpcRequest, 'args' | 'datacenter' | 'name'>>(
+  routeHome<C extends Pick<RpcRequest, 'args' | 'datacenter' | 'name'>>(
     call: C,
-    home: AclRouter | undefined,
+    home: HomeRouter | undefined,
   ): C {
     if (home === undefined || !this.isOwn(call.datacenter)) return call;
     return { ...call, datacenter: home(call.name, call.args) };

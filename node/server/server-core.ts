@@ -26,13 +26,13 @@ import { Guard } from './access/guard.ts';
 import { type LeaderTokensOptions, resolveAtLeader } from './access/leader-tokens.ts';
 import { StoredTokens } from './access/stored-tokens.ts';
 import { aclOperations } from './acl-operations.ts';
-import { createAclRouter } from './acl-routing.ts';
 import { signAgent } from './agent-certificates.ts';
 import { type ConnectCa, caOperations, maintainCa } from './connect-ca.ts';
 import { Datacenters } from './datacenters.ts';
 import { READ_HANDLERS, WRITE_HANDLERS } from './endpoints/all.ts';
 import { setAutopilot } from './endpoints/autopilot.ts';
 import type { AnyReadHandler } from './handlers.ts';
+import { createHomeRouter } from './home-routing.ts';
 import { DepartedLeader } from './leader/departed-leader.ts';
 import type { LeaderContext, LocalState } from './leader/leader-context.ts';
 import { LeaderDuties } from './leader/leader-duties.ts';
@@ -154,8 +154,8 @@ export class ServerCore {
     );
     const guard = options.acl.enabled ? this.#createGuard() : undefined;
     this.#guard = guard;
-    const aclRouter = createAclRouter(options, () => store.tables);
-    const shared = { routing, leadership, raft, env, metrics, guard, aclRouter };
+    const homeRouter = createHomeRouter(options, () => store.tables);
+    const shared = { routing, leadership, raft, env, metrics, guard, homeRouter };
     this.reads = new ReadPath({
       ...shared,
       readCache,

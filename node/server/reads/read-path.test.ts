@@ -32,7 +32,7 @@ test("a token's blocking queries are authorized again in batches", async () => {
     liveReads: new Map(),
     env: simulatedEnv(1),
     leadership: { contact: () => ({ ms: 0 }) },
-    routing: { routeAcl: (call) => call, isOwn: () => true },
+    routing: { routeHome: (call) => call, isOwn: () => true },
     readCache: { block: () => change.promise },
     guard: {
       admit: () => (isRevoked ? Promise.reject(denials.add(1) ?? 'denied') : { caller: {} }),

@@ -19,8 +19,8 @@ import { operatorRaftConfiguration, statusLeader } from '../../rpc/endpoints.ts'
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import { isEmptyList } from '../../rpc/service-query-metrics.ts';
 import type { Guard } from '../access/guard.ts';
-import type { AclRouter } from '../acl-routing.ts';
 import type { AnyReadHandler } from '../handlers.ts';
+import type { HomeRouter } from '../home-routing.ts';
 import { type Leadership, notLeader } from '../leadership.ts';
 import type { LiveRead } from '../local-endpoints.ts';
 import type { Routing } from '../routing.ts';
@@ -40,7 +40,7 @@ export interface ReadPathOptions {
   readonly scheduler?: Scheduler | undefined;
   readonly metrics: ServerMetrics;
   /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
-  readonly aclRouter: AclRouter | undefined;
+  readonly homeRouter: HomeRouter | undefined;
   /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
 }
@@ -83,13 +83,13 @@ export class ReadPath {
   }
 
   #isOwn(name: string, args: unknown, datacenter: string): boolean {
-    const { aclRouter, routing } = this.#options;
-    return routing.isOwn(datacenter) && (aclRouter === undefined || routing.isOwn(aclRouter(name, args)));
+    const { homeRouter, routing } = this.#options;
+    return routing.isOwn(datacenter) && (homeRouter === undefined || routing.isOwn(homeRouter(name, args)));
   }
 
   /** Rejects with a `ConsulError` or the signal's reason. */
   async serve(given: ReadCall): Promise<ReadRpcReply> {
-    const call = this.#options.routing.routeAcl(given, this.#options.aclRouter);
+    const call = this.#options.routing.routeHome(given, this.#options.homeRouter);
     const { handlers, liveReads, routing } = this.#options;
     const live = liveReads.get(call.name);
     if (live === undefined && !handlers.has(call.name)) throw unknownEndpoint(call.name);

@@ -12,9 +12,9 @@ import { aclLogout } from '../../rpc/endpoints.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
 import type { Guard } from '../access/guard.ts';
-import { type AclRouter, ROUTED_BY_STATE } from '../acl-routing.ts';
 import { type Command, encodeCommand, resultOf } from '../commands/commands.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
+import { type HomeRouter, ROUTED_BY_STATE } from '../home-routing.ts';
 import { type Leadership, notLeader } from '../leadership.ts';
 import { type LevelGate, levelRaised } from '../level-gate.ts';
 import type { ServerOperation } from '../local-endpoints.ts';
@@ -51,7 +51,7 @@ export interface WritePathOptions {
   readonly holdMs: number;
   readonly metrics: ServerMetrics;
   /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
-  readonly aclRouter: AclRouter | undefined;
+  readonly homeRouter: HomeRouter | undefined;
   /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
   /** Called with the result of each proposed command, also a refused one. */
@@ -82,9 +82,9 @@ export class WritePath {
 
   /** @throws ConsulError */
   async apply(given: RpcRequest): Promise<unknown> {
-    const { handlers, aclRouter, operations, raft, routing } = this.#options;
+    const { handlers, homeRouter, operations, raft, routing } = this.#options;
     if (
-      aclRouter !== undefined &&
+      homeRouter !== undefined &&
       raft.isNew() &&
       ROUTED_BY_STATE.has(given.name) &&
       routing.isOwn(given.datacenter)
@@ -92,7 +92,7 @@ export class WritePath {
       return this.#routeAtLeader(given);
     // A deleted local token would be looked for in the primary datacenter.
     const call =
-      aclRouter === undefined || this.#hasSucceeded(given) ? given : routing.routeAcl(given, aclRouter);
+      homeRouter === undefined || this.#hasSucceeded(given) ? given : routing.routeHome(given, homeRouter);
     if (!handlers.has(call.name) && !operations.has(call.name)) throw unknownEndpoint(call.name);
     if (!routing.isOwn(call.datacenter)) return this.#toDatacenter(call, call !== given);
     const operation = operations.get(call.name);

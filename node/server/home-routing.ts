@@ -56,15 +56,15 @@ const LOGINS = named(
  * @returns the datacenter that handles the request
  * @throws ConsulError 500 if the request needs local tokens and token replication is disabled
  */
-export type AclRouter = (name: string, args: unknown) => string;
+export type HomeRouter = (name: string, args: unknown) => string;
 
 type Datacenters = Pick<Config, 'acl' | 'datacenter' | 'primaryDatacenter'>;
 
 /** @returns undefined if ACLs are disabled or this is the primary datacenter */
-export function createAclRouter(
+export function createHomeRouter(
   { acl, datacenter, primaryDatacenter }: Datacenters,
   tables: () => Tables,
-): AclRouter | undefined {
+): HomeRouter | undefined {
   if (!acl.enabled || datacenter === primaryDatacenter) return undefined;
   const homeOf = (isLocal: boolean | undefined) => (isLocal === true ? datacenter : primaryDatacenter);
   return (name, args) => {
