@@ -307,6 +307,15 @@ export const configEntryList = readEndpoint(
   { kind: text(), filter: text('', SINCE_1_16) },
   unchecked<ConfigEntry[]>(),
 );
+/** Every entry that secondary datacenters copy. */
+export const configEntryReplicated = readEndpoint(
+  'ConfigEntry.Replicated',
+  {},
+  unchecked<ConfigEntry[]>(),
+  11,
+);
+/** The datacenter that applies writes of this entry. */
+export const configEntryHome = readEndpoint('ConfigEntry.Home', { kind: text(), name: text() }, text(), 11);
 
 export const connectCaRoots = followable(readEndpoint('ConnectCA.Roots', {}, CaRoots));
 /** Returns null until the CA exists. */

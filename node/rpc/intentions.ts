@@ -11,8 +11,9 @@ import {
   intentionsOf,
   sourcesOf,
 } from '../../shared/model/intention.ts';
-import type { Backend, CallOptions } from './backend.ts';
-import { configEntryApply, configEntryGet, configEntryList } from './endpoints.ts';
+import type { Backend, CallOptions, ReadOptions } from './backend.ts';
+import { isUpgradeRequired } from './call-level.ts';
+import { configEntryApply, configEntryGet, configEntryHome, configEntryList } from './endpoints.ts';
 
 /** Limit on CAS attempts under concurrent updates. */
 const MAX_ATTEMPTS = 10;
@@ -78,8 +79,9 @@ export async function updateSources(
   update: SourcesUpdate,
 ): Promise<void> {
   const key = { kind: INTENTIONS_KIND, name: destination };
+  const atHome = await readingHome(backend, options, destination);
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const { value: stored } = await backend.read(configEntryGet, key, { ...options, consistency: 'default' });
+    const { value: stored } = await backend.read(configEntryGet, key, atHome);
     const Sources = byPrecedence(destination, update(stored === null ? [] : sourcesOf(stored)));
     if (Sources.length === 0 && stored === null) return;
     const index = stored?.ModifyIndex ?? 0;
@@ -107,8 +109,27 @@ export async function destinationOf(
   id: string,
 ): Promise<string | undefined> {
   const args = { kind: INTENTIONS_KIND, filter: '' };
-  const { value } = await backend.read(configEntryList, args, { ...options, consistency: 'default' });
-  return value.find((entry) => sourcesOf(entry).some(({ LegacyID }) => LegacyID === id))?.Name;
+  const find = async (where: ReadOptions) => {
+    const { value } = await backend.read(configEntryList, args, where);
+    return value.find((entry) => sourcesOf(entry).some(({ LegacyID }) => LegacyID === id))?.Name;
+  };
+  // A new intention may not have been replicated yet. No entry has an empty name, so its home is the primary.
+  return (
+    (await find({ ...options, consistency: 'default' })) ?? find(await readingHome(backend, options, ''))
+  );
+}
+
+/** The options of a read in the datacenter that applies writes. A secondary's copy lags, and has indexes of its own. */
+async function readingHome(backend: Backend, options: CallOptions, name: string): Promise<ReadOptions> {
+  const here: ReadOptions = { ...options, consistency: 'default' };
+  try {
+    const { value } = await backend.read(configEntryHome, { kind: INTENTIONS_KIND, name }, here);
+    return { ...here, datacenter: value };
+  } catch (error) {
+    // Servers of 0.11.0 apply every write themselves.
+    if (isUpgradeRequired(error)) return here;
+    throw error;
+  }
 }
 
 /** Imported intentions can name another cluster's services, whose names may equal local ones. */

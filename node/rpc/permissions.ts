@@ -441,6 +441,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
       },
     },
   },
+  // The replication token has this permission, with which it could grant itself any other.
+  configEntryReplicated: ACL_WRITE,
+  // The empty name stands for any entry that is not stored.
+  configEntryHome: { needs: (args) => (args.name === '' ? [] : configEntryPermissions('read', args)) },
   configEntryList: {
     filter: {
       by: ['service', 'intention', 'mesh'],

@@ -11,6 +11,7 @@ import {
   aclReplicationStatus,
   aclSettings,
   catalogListDatacenters,
+  configEntryHome,
   consumersList,
   coordinateListDatacenters,
   floatingDrain,
@@ -43,6 +44,7 @@ import { memberOfPeer, serverMember } from '../rpc/server-members.ts';
 import type { Tables } from '../state/tables.ts';
 import type { Command } from './commands/commands.ts';
 import type { Datacenters } from './datacenters.ts';
+import { configEntryHomeOf } from './home-routing.ts';
 import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
@@ -80,6 +82,7 @@ export interface ServerOperation {
 
 export interface LocalEndpointsOptions {
   readonly datacenter: string;
+  readonly primaryDatacenter: string;
   readonly aclSettings: AclSettings;
   readonly raft: RaftNode;
   readonly lan: GossipPool;
@@ -115,6 +118,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(aclSettings, ANY_SERVER, () => options.aclSettings),
+    live(configEntryHome, LEADER_ONLY, (entry) => configEntryHomeOf(options, options.tables(), entry)),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
     live(memberConditions, LEADER_ONLY, () => leading(duties).reports.conditions()),
     live(operatorClocks, LEADER_ONLY, (_, caller) => leading(duties).reports.clocks(caller)),

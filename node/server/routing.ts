@@ -65,7 +65,7 @@ export class Routing {
     return datacenter === '' || datacenter === this.#options.datacenter;
   }
 
-  /** Redirects a local ACL request to the datacenter that owns the object. */
+  /** Redirects a local request to the datacenter that owns the object. */
   routeHome<C extends Pick<RpcRequest, 'args' | 'datacenter' | 'name'>>(
     call: C,
     home: HomeRouter | undefined,

@@ -136,6 +136,7 @@ export class ServerCore {
     });
     const local = {
       datacenter,
+      primaryDatacenter: options.primaryDatacenter,
       aclSettings: aclSettingsOf(options),
       raft,
       lan,

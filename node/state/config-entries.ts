@@ -37,7 +37,7 @@ export function setConfigEntry(
 }
 
 /** A deterministic 64-bit content hash. */
-function hashOf(definition: ConfigEntryDefinition): Uint64 {
+export function hashOf(definition: ConfigEntryDefinition): Uint64 {
   const digest = createHash('sha256').update(JSON.stringify(definition)).digest();
   return asUint64(digest.readBigUInt64BE());
 }
@@ -58,6 +58,7 @@ export function deleteConfigEntry(
   if (existing === undefined) return true;
   if (ifModifyIndex !== undefined && Number(ifModifyIndex) !== existing.ModifyIndex) return false;
   configEntries.delete(entryKey(kind, name));
+  change.tables.configReplicas.delete(entryKey(kind, name));
   touchEntries(change);
   recordHistory(change, 'deleted', existing);
   return true;
@@ -95,11 +96,15 @@ export function configEntriesOfKind(tables: Tables, kind: string): QueryResult<C
   return resultFrom(['config-entries'], [topic.configEntries], found);
 }
 
+export function allConfigEntries(tables: Tables): QueryResult<ConfigEntry[]> {
+  return resultFrom(['config-entries'], [topic.configEntries], tables.configEntries.values());
+}
+
 function touchEntries({ tables, watches, index }: Change): void {
   raiseTable(tables, 'config-entries', index);
   watches.touch(topic.configEntries);
 }
 
-function entryKey(kind: string, name: string): string {
+export function entryKey(kind: string, name: string): string {
   return compoundKey(exactKey(kind), nameKey(name));
 }

@@ -114,6 +114,8 @@ export class Tables {
 
   /** (exact kind, entry name) */
   readonly configEntries = new OrderedMap<ConfigEntry>(recordSize);
+  /** (exact kind, entry name), those that are copies of the primary datacenter's. */
+  readonly configReplicas = new OrderedMap<true>();
 
   /** (accessor) */
   readonly aclTokens = new OrderedMap<AclToken>(recordSize);

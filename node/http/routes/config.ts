@@ -25,15 +25,7 @@ async function apply(request: HttpRequest): Promise<Reply> {
     cas === undefined
       ? ({ op: 'upsert', entry } as const)
       : ({ op: 'cas', entry, index: parseGoUint(cas) } as const);
-  const isWritten = await write(request, configEntryApply, args);
-  const { config, dependencies } = request.context;
-  const datacenter = request.datacenter() || config.datacenter;
-  if (isWritten && datacenter !== config.primaryDatacenter)
-    dependencies.log.warn('Config entries are not replicated: this one applies only in its datacenter', {
-      entry: `${entry.Kind}/${entry.Name}`,
-      datacenter,
-    });
-  return booleanReply(isWritten, request.isPretty);
+  return booleanReply(await write(request, configEntryApply, args), request.isPretty);
 }
 
 function get(request: HttpRequest): Promise<Reply> {

@@ -15,17 +15,20 @@ import {
   configEntryApply,
   configEntryGet,
   configEntryList,
+  configEntryReplicated,
   internalGatewayServiceDump,
   internalGatewayServiceSummary,
 } from '../../rpc/endpoints.ts';
 import { gatewayInstances, gatewayServices } from '../../state/catalog/gateway-queries.ts';
 import { summarizeServices } from '../../state/catalog/service-summaries.ts';
 import {
+  allConfigEntries,
   configEntriesOfKind,
   configEntry,
   deleteConfigEntry,
   setConfigEntry,
 } from '../../state/config-entries.ts';
+import { deleteReplica, setReplica, UNREPLICATED_KIND } from '../../state/config-replicas.ts';
 import { type Command, logCommand } from '../commands/commands.ts';
 import { aggregated, readFromTables, writeByCommand } from './define.ts';
 
@@ -53,6 +56,16 @@ const deleteUnchangedEntry = logCommand(
     deleteConfigEntry(change, kind, name, ifModifyIndex),
 );
 
+export const replicaSet = logCommand(
+  ['config-replica-set', 11],
+  (change, { entry }: { entry: ConfigEntryDefinition }) => setReplica(change, entry),
+);
+
+export const replicaDeleted = logCommand(
+  ['config-replica-delete', 11],
+  (change, { kind, name }: { kind: string; name: string }) => deleteReplica(change, kind, name),
+);
+
 const behindGateway = readFromTables(internalGatewayServiceDump, (tables, args) =>
   gatewayInstances(tables, args.gateway),
 );
@@ -71,6 +84,10 @@ export const configEntryHandlers = [
       ...result,
       value: yield* matchingItems(compileFilter(configEntrySchema(kind), filter ?? ''), result.value),
     };
+  }),
+  readFromTables(configEntryReplicated, (tables) => {
+    const all = allConfigEntries(tables);
+    return { ...all, value: all.value.filter(({ Kind }) => Kind !== UNREPLICATED_KIND) };
   }),
   writeByCommand(configEntryApply, [setEntry, deleteEntry, deleteUnchangedEntry], applyCommand),
   readFromTables(catalogGatewayServices, (tables, args) => gatewayServices(tables, args.gateway)),

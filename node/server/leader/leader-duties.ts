@@ -28,6 +28,7 @@ import type { Leadership } from '../leadership.ts';
 import type { ReplicaAccess } from '../replicas/replicas.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
+import { replicateConfigEntries } from './config-replication.ts';
 import { DeadServers } from './dead-servers.ts';
 import { commitFirstIndex } from './first-index.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
@@ -91,6 +92,7 @@ export class LeaderDuties {
   readonly #deadServers: DeadServers;
   readonly #snapshots: ScheduledSnapshots;
   #replication: AclReplication | undefined;
+  #stopConfigReplication: (() => void) | undefined;
   #identityTimer: Timer | undefined;
   #maintenanceTimer: Timer | undefined;
   #isStopped = false;
@@ -153,6 +155,7 @@ export class LeaderDuties {
     const { acl, datacenter, primaryDatacenter } = this.#options;
     if (acl.enabled && datacenter !== primaryDatacenter)
       this.#replication = new AclReplication(this.#options);
+    if (datacenter !== primaryDatacenter) this.#stopConfigReplication = replicateConfigEntries(this.#options);
     this.#announce();
     await this.#settle();
   }
@@ -169,6 +172,7 @@ export class LeaderDuties {
     this.#identityTimer?.cancel();
     this.#maintenanceTimer?.cancel();
     this.#replication?.stop();
+    this.#stopConfigReplication?.();
     this.#sessions.stop();
     this.#tombstones.stop();
     this.#tokens.stop();

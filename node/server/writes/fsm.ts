@@ -12,6 +12,7 @@ import { tokensRedated } from '../commands/acl-commands.ts';
 import { type AnyLogCommand, type Command, decodeCommand, type Refused } from '../commands/commands.ts';
 import { RESTORE_COMMANDS } from '../commands/restore-commands.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
+import { replicaDeleted, replicaSet } from '../endpoints/config-entry.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
 import { undoConfigured, undoDropped } from '../endpoints/undo.ts';
@@ -33,6 +34,8 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     rosterChanged,
     leaderRecorded,
     nodeNoted,
+    replicaSet,
+    replicaDeleted,
     ...CA_COMMANDS,
     levelRaised,
     checkpointTaken,

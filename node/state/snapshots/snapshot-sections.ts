@@ -157,6 +157,12 @@ export const SECTIONS: readonly Section[] = [
     load: (tables, row: ConfigEntry) => storeConfigEntry(tables, withHash(internDeep(row))),
   },
   {
+    name: 'config-replicas',
+    level: 11,
+    rows: (tables) => entriesOf(tables.configReplicas.snapshot()),
+    load: (tables, [key]: readonly [string, true]) => void tables.configReplicas.set(byteCopy(key), true),
+  },
+  {
     name: 'authority',
     level: 2,
     rows: (tables) => valuesOf(tables.authority.snapshot(), (authority) => authority),

@@ -146,21 +146,3 @@ test('a rotation and a restore reissue watched leaves, and agents get certificat
     await chainLengthAfter(() => cluster.fetch(server, 'snapshot', { method: 'PUT', body: archive })),
   ).toBe(1);
 });
-
-test('config entries stay in their datacenter, with a warning in a secondary', async () => {
-  await using federation = new LocalCluster();
-  const settings = { server: true, bootstrap: true, primary_datacenter: 'dc1', retry_join: [] };
-  const primary = await federation.agent('primary', settings);
-  const secondary = await federation.agent('secondary', { ...settings, datacenter: 'dc2' });
-  for (const machine of [primary, secondary]) await machine.run(CURRENT);
-  const [{ Port }] = await eventually(() => federation.call(primary, 'agent/members?wan=1'));
-  await eventually(() => federation.call(secondary, `agent/join/127.0.0.1:${Port}?wan=1`, {}));
-  for (const [Name, query] of [
-    ['local', ''],
-    ['sent', '?dc=dc1'],
-  ])
-    await eventually(() => federation.call(secondary, `config${query}`, { Kind: 'service-defaults', Name }));
-  expect(await federation.call(primary, 'config/service-defaults')).toMatchObject([{ Name: 'sent' }]);
-  expect(await federation.call(secondary, 'config/service-defaults')).toMatchObject([{ Name: 'local' }]);
-  await eventually(() => secondary.process.output().includes('Config entries are not replicated'));
-});
