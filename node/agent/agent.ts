@@ -37,7 +37,7 @@ import { watchExpiry } from './certificate-expiry.ts';
 import { reportConsumers } from './consumer-reports.ts';
 import { type Core, createClientCore, createServerCore } from './core.ts';
 import { ensureDataDir, startFailure } from './data-dir.ts';
-import { DataDirInUseError, type DataDirLock, lockDataDir } from './data-dir-lock.ts';
+import { type DataDirLock, lockDataDir } from './data-dir-lock.ts';
 import { type AgentDns, startAgentDns } from './dns/agent-dns.ts';
 import { createEventLog } from './events/event-log.ts';
 import { setTag } from './gossip-tags.ts';
@@ -168,7 +168,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     nodeId,
     async start() {
       if (dataDir !== undefined) {
-        lock = await takeDataDir(dataDir, env, log);
+        lock = await lockDataDir(dataDir, env);
         await applyMove({
           disk: createNodeDisk(),
           dataDir,
@@ -359,18 +359,6 @@ async function ownNodeId({ dataDir, isServer, nodeId: configured }: Config, env:
     return resolveNodeId(dataDir, configured, env.random);
   } catch (error) {
     throw startFailure(dataDir, error);
-  }
-}
-
-/** Only logs a warning if the file system does not support locking. @throws DataDirInUseError */
-async function takeDataDir(dataDir: string, env: Env, log: Logger): Promise<DataDirLock | undefined> {
-  try {
-    return await lockDataDir(dataDir, env);
-  } catch (error) {
-    if (error instanceof DataDirInUseError) throw error;
-    const text = messageOf(error);
-    log.warn('data_dir could not be locked: make sure that no other agent uses it', { error: text });
-    return undefined;
   }
 }
 

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { isPosix } from '../../shared/testing/platform.ts';
 import { DataDirInUseError, isInUse, lockDataDir } from './data-dir-lock.ts';
@@ -17,21 +17,31 @@ beforeEach(() => {
 afterEach(() => rmSync(dataDir, { recursive: true, force: true }));
 
 /** Another process that holds the directory until it is killed. */
-async function holder(directory: string) {
+async function holder(directory: string, prelude = '') {
   const module = new URL('./data-dir-lock.ts', import.meta.url).href;
   const environment = new URL('../../shared/env.ts', import.meta.url).href;
-  const program = `
+  const program = `${prelude}
     const { lockDataDir } = await import(${JSON.stringify(module)});
     const { realEnv } = await import(${JSON.stringify(environment)});
-    await lockDataDir(${JSON.stringify(directory)}, realEnv);
-    console.log('held');
+    console.log(await lockDataDir(${JSON.stringify(directory)}, realEnv).then(() => 'held', (error) => error.name));
     process.stdin.resume();`;
   const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
-  await once(child.stdout, 'data');
-  return child;
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const [outcome] = await once(child.stdout, 'data');
+  return Object.assign(child, { outcome: String(outcome).trim() });
 }
+
+/** Makes a process fail to create sockets under a path, as on FAT or a virtual machine's shared folder. */
+const withoutSockets = (under: string) => `
+  const { Server } = await import('node:net');
+  const { listen } = Server.prototype;
+  Server.prototype.listen = function (path, ...rest) {
+    if (!path.startsWith(${JSON.stringify(under)})) return listen.call(this, path, ...rest);
+    process.nextTick(() => this.emit('error', Object.assign(new Error('listen ENOTSUP'), { code: 'ENOTSUP' })));
+    return this;
+  };`;
 
 test('rejects a second holder until the first releases', async () => {
   const first = await lockDataDir(dataDir, realEnv);
@@ -83,3 +93,19 @@ test.runIf(process.platform === 'linux')(
     expect(await isInUse(deep)).toBe(false);
   },
 );
+
+test.runIf(isPosix).each([
+  ['a frozen holder', () => dataDir, 'SIGSTOP'],
+  ['a holder that has no other place for a socket', () => '/', 'SIGCONT'],
+])('a file system without sockets admits one agent, beside %s', async (_, under, signal) => {
+  const start = () => holder(dataDir, withoutSockets(under()));
+  const first = await start();
+  expect(first.outcome).toBe('held');
+  first.kill(signal);
+  expect((await start()).outcome).toBe('DataDirInUseError');
+  expect(await isInUse(dataDir)).toBe(true);
+  first.kill('SIGKILL');
+  await once(first, 'exit');
+  expect((await start()).outcome).toBe('held');
+  expect(readdirSync(dataDir)).toHaveLength(1);
+});

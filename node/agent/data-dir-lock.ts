@@ -4,12 +4,16 @@
  * The kernel closes the listener when the process dies, even by SIGKILL, so a socket that refuses connections
  * is stale. Unlike a PID file, this works between containers that share a volume but not a PID namespace. It
  * does not protect a network file system shared by several machines.
+ *
+ * On a file system without sockets, the lock is a regular file of that name, which its owner rewrites every half second.
+ * The socket is then in `/tmp`, where it answers for a frozen owner. Another container sees only the file change.
  */
 
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import {
   closeSync,
+  lstatSync,
   mkdtempSync,
   openSync,
   readdirSync,
@@ -19,10 +23,12 @@ import {
   rmSync,
   symlinkSync,
   unlinkSync,
+  writeFileSync,
 } from 'node:fs';
-import { connect, createServer, type Server } from 'node:net';
+import { readFile, unlink } from 'node:fs/promises';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { type Env, randomUuid, sleep } from '../../shared/env.ts';
+import { type Env, pause, randomUuid, realEnv, repeat, type Timer } from '../../shared/env.ts';
 import { ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
 
 const PREFIX = 'agent.lock.';
@@ -32,6 +38,10 @@ const MAX_NAME = PREFIX.length + 36 + '.new'.length;
 /** How long a contender has to respond or to yield. */
 const CONTENTION_TIMEOUT_MS = 2000;
 const POLL_MS = 10;
+const SPARE_DIR = '/tmp';
+const BEAT_MS = 500;
+/** A lock file that has not changed for this long, and has no socket, is stale. */
+const SILENCE_MS = 3000;
 
 export interface DataDirLock {
   release(): Promise<void>;
@@ -59,17 +69,16 @@ type LockState = 'held' | 'wanted' | 'gone' | 'unclear';
  * other. Among simultaneous contenders the lowest token wins. It waits until the higher ones yield, or until
  * one that checked earlier turns out to hold the lock.
  *
- * @throws DataDirInUseError, or the system error if a socket cannot be created
+ * @throws DataDirInUseError, or the system error if the directory is not writable
  */
 export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLock> {
   if (process.platform === 'win32') return lockWithPipe(dataDir);
   const name = PREFIX + randomUuid(env.random);
   let state: 'held' | 'wanted' = 'wanted';
-  const server = await publishSocket(dataDir, name, () => state);
-  const release = async () => {
-    rmSync(join(dataDir, name), { force: true });
-    await new Promise<void>((resolve) => server.close(() => resolve()));
-  };
+  const release = await publishSocket(dataDir, name, () => state).catch(() =>
+    // If the cause is not the lack of sockets, the file fails too.
+    publishFile(dataDir, name, () => state, env),
+  );
   try {
     await awaitContenders(dataDir, name, env);
   } catch (error) {
@@ -83,8 +92,7 @@ export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLoc
 /** Whether a running agent holds the lock. */
 export async function isInUse(dataDir: string): Promise<boolean> {
   if (process.platform === 'win32') return (await probeLock(pipeName(dataDir), undefined)) !== 'gone';
-  for (const name of locksIn(dataDir))
-    if ((await withSocketPath(dataDir, name, (path) => probeLock(path, undefined))) !== 'gone') return true;
+  for (const name of locksIn(dataDir)) if ((await stateOf(dataDir, name, undefined)) !== 'gone') return true;
   return false;
 }
 
@@ -95,7 +103,7 @@ async function awaitContenders(dataDir: string, own: string, env: Env): Promise<
     let isWaiting = false;
     for (const other of locksIn(dataDir)) {
       if (other === own) continue;
-      const state = await withSocketPath(dataDir, other, (path) => probeLock(path, env));
+      const state = await stateOf(dataDir, other, env);
       // Names are never reused, so this cannot remove another process's live socket.
       if (state === 'gone') rmSync(join(dataDir, other), { force: true });
       else if (state === 'held' || (state === 'wanted' && other < own)) throw new DataDirInUseError(dataDir);
@@ -103,7 +111,7 @@ async function awaitContenders(dataDir: string, own: string, env: Env): Promise<
     }
     if (!isWaiting) return;
     if (env.clock.monotonicMs() >= endMs) throw new DataDirInUseError(dataDir);
-    await sleep(env.clock, POLL_MS);
+    await pause(env.clock, POLL_MS);
   }
 }
 
@@ -115,7 +123,11 @@ function locksIn(dataDir: string): string[] {
  * The socket gets its final name only once it is listening, so a refused connection always means a stale
  * lock.
  */
-async function publishSocket(dataDir: string, name: string, state: () => string): Promise<Server> {
+async function publishSocket(
+  dataDir: string,
+  name: string,
+  state: () => string,
+): Promise<DataDirLock['release']> {
   const server = createServer((socket) => {
     socket.on('error', () => {});
     // Close the connection, so that a peer cannot keep the server open.
@@ -133,7 +145,68 @@ async function publishSocket(dataDir: string, name: string, state: () => string)
       }),
   );
   renameSync(join(dataDir, `${name}.new`), join(dataDir, name));
-  return server;
+  return async () => {
+    rmSync(join(dataDir, name), { force: true });
+    await new Promise<void>((resolve) => server.close(() => resolve()));
+  };
+}
+
+async function publishFile(
+  dataDir: string,
+  name: string,
+  state: () => string,
+  env: Env,
+): Promise<DataDirLock['release']> {
+  const path = join(dataDir, name);
+  // Without a writable `/tmp`, the file alone is the lock.
+  const closeSocket = await publishSocket(SPARE_DIR, name, state).catch(() => undefined);
+  let beats = 0;
+  const beat = () => writeFileSync(path, `${state()} ${beats++}`);
+  let timer: Timer | undefined;
+  const release = async () => {
+    timer?.cancel();
+    rmSync(path, { force: true });
+    await closeSocket?.();
+  };
+  try {
+    beat();
+  } catch (error) {
+    await closeSocket?.();
+    throw error;
+  }
+  timer = repeat(env.clock, BEAT_MS, () => {
+    try {
+      beat();
+    } catch {
+      // A full disk must not end the agent. The socket still answers, and the next beat tries again.
+    }
+  });
+  return release;
+}
+
+/** @param env see `probeLock` */
+async function stateOf(dataDir: string, name: string, env: Env | undefined): Promise<LockState> {
+  const path = join(dataDir, name);
+  const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile() === true;
+  const state = await withSocketPath(isFile ? SPARE_DIR : dataDir, name, (socket) => probeLock(socket, env));
+  if (!isFile || state !== 'gone') return state;
+  // There is no socket in another container's `/tmp`.
+  await unlink(join(SPARE_DIR, name)).catch(() => {});
+  return watchFile(path, env ?? realEnv);
+}
+
+async function watchFile(path: string, { clock }: Env): Promise<LockState> {
+  const read = () =>
+    readFile(path, 'latin1').catch((error: Error) => (isDead(error) ? undefined : Promise.reject(error)));
+  const first = await read();
+  for (let waitedMs = 0; first !== undefined && waitedMs < SILENCE_MS; waitedMs += BEAT_MS) {
+    await pause(clock, BEAT_MS);
+    const now = await read();
+    if (now === undefined) break;
+    // The file is empty for an instant while it is rewritten.
+    if (now !== first && now !== '') return now.startsWith('wanted') ? 'wanted' : 'held';
+  }
+  return 'gone';
 }
 
 /** @param env provides the response timeout. If undefined, any successful connection counts as `held`. */
