@@ -37,6 +37,7 @@ import { commitIdentity } from './identity.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { BARRIER_TIME, startTiming } from './leader-metrics.ts';
 import { recordLeadership } from './leader-record.ts';
+import { watchLeftBehind } from './left-behind.ts';
 import { MemberReports } from './member-reports.ts';
 import { RaftMembership } from './raft-membership.ts';
 import { ReconcileQueue } from './reconcile-queue.ts';
@@ -92,6 +93,7 @@ export class LeaderDuties {
   readonly #deadServers: DeadServers;
   readonly #snapshots: ScheduledSnapshots;
   #replication: AclReplication | undefined;
+  #leftBehindTimer: Timer | undefined;
   #stopConfigReplication: (() => void) | undefined;
   #identityTimer: Timer | undefined;
   #maintenanceTimer: Timer | undefined;
@@ -147,6 +149,7 @@ export class LeaderDuties {
     void recordLeadership(this.#options, () => this.#isStopped);
     this.floating.start();
     this.unconfirmed.start();
+    this.#leftBehindTimer = watchLeftBehind(this.#options);
     this.#maintenanceTimer = endMaintenanceOnTime(this.#options);
     this.reports.roster.start();
     this.#leadership.markReady();
@@ -184,6 +187,7 @@ export class LeaderDuties {
     this.#snapshots.stop();
     this.floating.stop();
     this.unconfirmed.stop();
+    this.#leftBehindTimer?.cancel();
     this.reports.roster.stop();
     this.#options.log.info('cluster leadership lost');
   }

@@ -12,8 +12,8 @@ import { ALL } from '../../state/collections/ordered-map.ts';
 import type { InstanceRecord } from '../../state/records.ts';
 import type { LeaderContext } from './leader-context.ts';
 
-const STEP_MS = 15_000;
-const LIMIT_MS = 600_000;
+export const UNCONFIRMED_STEP_MS = 15_000;
+export const UNCONFIRMED_LIMIT_MS = 600_000;
 
 interface Since {
   readonly monotonicMs: number;
@@ -44,7 +44,7 @@ export class UnconfirmedInstances {
 
   start(): void {
     const { env, log } = this.#context;
-    this.#timer = repeat(env.clock, STEP_MS, () =>
+    this.#timer = repeat(env.clock, UNCONFIRMED_STEP_MS, () =>
       this.#mark(this.#findDue()).catch((error: unknown) =>
         logRetried(log, 'failed to mark instances that no Kubernetes syncer confirms', error),
       ),
@@ -67,7 +67,7 @@ export class UnconfirmedInstances {
       if (check === undefined || check.Status === 'critical') return;
       const since = earlier.get(key) ?? now;
       this.#since.set(key, since);
-      if (check.Status === 'passing' && now.monotonicMs - since.monotonicMs >= LIMIT_MS)
+      if (check.Status === 'passing' && now.monotonicMs - since.monotonicMs >= UNCONFIRMED_LIMIT_MS)
         due.push({ instance, check, since });
     });
     return due;

@@ -33,7 +33,7 @@ export const MIGRATION_CONFLICT: FindingKind = {
 export const LEFT_IN_CONSUL: FindingKind = {
   name: 'left-in-consul',
   severity: 'warning',
-  when: '`import -finish` has left an instance behind in Consul. Its copy keeps its last health status, even after the instance stops.',
+  when: '`import -finish` has left an instance behind in Consul. Nothing updates its copy, which turns from passing to warning after ten minutes.',
   remedy:
     'Register the instance in this cluster, or remove its copy once it has stopped. See docs/guides/moving-from-consul.md.',
   find: ({ leftBehind = [] }) =>
