@@ -2,7 +2,7 @@
 
 import type { Context, Handler, MiddlewareHandler } from 'hono';
 import { cors as honoCors } from 'hono/cors';
-import { foreignOriginText, isForeignBrowserRequest, isFromBrowser } from '../../shared/http/cross-origin.ts';
+import { browserRefusal, isFromBrowser } from '../../shared/http/cross-origin.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { TokenValidator } from '../cache/token-validator.ts';
 import { hasToken } from '../http/caller.ts';
@@ -15,7 +15,7 @@ import { errorHandler } from './error-handler.ts';
 
 const ALLOW_ORIGIN = 'access-control-allow-origin';
 const PREFLIGHT_MAX_AGE_SECONDS = 600;
-const FOREIGN_ORIGIN = textResponse(403, foreignOriginText('add it to GATEWAY_CORS_ORIGINS (-cors-origins)'));
+const REMEDY = 'add it to GATEWAY_CORS_ORIGINS (-cors-origins)';
 
 /** Allows `origins`. Hono's middleware handles only preflights, because it copies every other response into a stream. */
 export function cors(origins: readonly string[]): MiddlewareHandler {
@@ -55,26 +55,27 @@ interface GuardDependencies extends Upstream {
 
 /** Refuses requests from foreign web pages, including DNS rebinding, unless CORS allows their origin or they have a valid token. */
 export function originGuard({ hostName, poller, settings, tokens }: GuardDependencies): Wrapper {
-  const isForeign = (exchange: Exchange): boolean => {
+  const refusalOf = (exchange: Exchange): string | undefined => {
     const header = (name: string) => headerOf(exchange.headers, name);
-    if (!isFromBrowser(header)) return false;
+    if (!isFromBrowser(header)) return undefined;
     const ofAgents = headerOf(poller.commonHeaders(), ALLOW_ORIGIN);
     const allowedOrigins = settings.corsOrigins.concat(ofAgents ?? []);
     const { localAddress, method } = exchange;
-    return isForeignBrowserRequest(method, header, { allowedOrigins, localAddress, hostName });
+    return browserRefusal(method, header, { allowedOrigins, localAddress, hostName, remedy: REMEDY });
   };
   const refuseUnlessAdmitted = async (c: Context, next: Route): Promise<Response> => {
     const exchange = exchangeOf(c);
     // The first listing brings the origin that the agents allow.
     await poller.refreshIfStale();
-    if (!isForeign(exchange)) return next(c);
-    if (!hasToken(exchange)) return respond(exchange, FOREIGN_ORIGIN);
+    const text = refusalOf(exchange);
+    if (text === undefined) return next(c);
+    if (!hasToken(exchange)) return respond(exchange, textResponse(403, text));
     const refusal = await tokens.refusal(exchange, true);
     if (refusal !== undefined) return respond(exchange, refusal);
     // Without ACLs any token is accepted, so a page could invent one.
-    return tokens.aclsEnabled() === true ? next(c) : respond(exchange, FOREIGN_ORIGIN);
+    return tokens.aclsEnabled() === true ? next(c) : respond(exchange, textResponse(403, text));
   };
-  return (next) => (c) => (isForeign(exchangeOf(c)) ? refuseUnlessAdmitted(c, next) : next(c));
+  return (next) => (c) => (refusalOf(exchangeOf(c)) !== undefined ? refuseUnlessAdmitted(c, next) : next(c));
 }
 
 /** Leaves CORS preflights to the following routes. */

@@ -1,7 +1,7 @@
 /** Configured HTTP access restrictions and response headers. */
 
 import { hostname } from 'node:os';
-import { isForeignBrowserRequest, isFromBrowser } from '../../shared/http/cross-origin.ts';
+import { browserRefusal, isFromBrowser } from '../../shared/http/cross-origin.ts';
 import { inNetworks } from '../config/addresses.ts';
 import type { HttpConfig } from './options.ts';
 import { hasToken } from './reply.ts';
@@ -9,7 +9,7 @@ import type { HttpRequest } from './request.ts';
 
 export interface AccessRules {
   isBlocked(path: string): boolean;
-  isBlockedOrigin(request: HttpRequest): boolean;
+  originRefusal(request: HttpRequest): string | undefined;
   mayWrite(remoteAddress: string): boolean;
   /** Alternating header names and values for every API endpoint. */
   readonly headers: readonly string[];
@@ -36,7 +36,7 @@ export function accessRules(config: HttpConfig): AccessRules {
   const uncached = isCachingConfigured ? configured : ['Cache-Control', 'no-store', ...configured];
   return {
     isBlocked: (path) => blockEndpoints.some((prefix) => path.startsWith(prefix)),
-    isBlockedOrigin: foreignOriginTest(config),
+    originRefusal: originGuard(config),
     mayWrite: isWriter,
     configured,
     unrouted: uncached,
@@ -51,19 +51,20 @@ export function accessRules(config: HttpConfig): AccessRules {
   };
 }
 
-function foreignOriginTest({ acl, responseHeaders }: HttpConfig): (request: HttpRequest) => boolean {
+function originGuard({ acl, responseHeaders }: HttpConfig): (request: HttpRequest) => string | undefined {
   const allowedOrigins = Object.entries(responseHeaders).flatMap(([name, value]) =>
     name.toLowerCase() === 'access-control-allow-origin' ? value : [],
   );
   const hostName = hostname();
   return (request) => {
     // No page can open a gateway's multiplexed connection.
-    if (request.isFromGateway) return false;
+    if (request.isFromGateway) return undefined;
     const header = (name: string) => request.header(name);
     // Without ACLs any token is accepted, so a page could invent one.
-    if (!isFromBrowser(header) || (acl.enabled && hasToken(request.sentToken()))) return false;
+    if (!isFromBrowser(header) || (acl.enabled && hasToken(request.sentToken()))) return undefined;
     const { localAddress, method } = request;
-    return isForeignBrowserRequest(method, header, { allowedOrigins, localAddress, hostName });
+    const remedy = 'set Access-Control-Allow-Origin in http_config.response_headers';
+    return browserRefusal(method, header, { allowedOrigins, localAddress, hostName, remedy });
   };
 }
 

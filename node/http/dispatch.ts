@@ -4,7 +4,6 @@ import { type Admission, declaredBytes } from '../../shared/callers/admission.ts
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
-import { foreignOriginText } from '../../shared/http/cross-origin.ts';
 import { withoutPorts } from '../../shared/http/forwarded-for.ts';
 import { HeldRequests } from '../../shared/http/held-requests.ts';
 import { endsInId } from '../../shared/http/id-paths.ts';
@@ -43,10 +42,6 @@ const NO_HEADERS: readonly string[] = [];
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
 /** Never sent. The status is nginx's for this case, and appears in the audit log. */
 const CLIENT_GONE: Reply = { status: 499, headers: NO_HEADERS, body: '' };
-const FOREIGN_ORIGIN: Reply = textReply(
-  403,
-  foreignOriginText('set Access-Control-Allow-Origin in http_config.response_headers'),
-);
 const UNPRINTABLE: Reply = { status: 400, headers: NO_HEADERS, body: '' };
 /** The response of Go's HTTP server to a malformed request. */
 const BAD_REQUEST: Reply = { ...textReply(400, '400 Bad Request'), closes: true };
@@ -257,7 +252,8 @@ function handle(
   const refusal = misdirected(request);
   if (refusal !== undefined) return refusal;
   if (request.rawQuery !== '') request.query;
-  if (rules.isBlockedOrigin(request)) return FOREIGN_ORIGIN;
+  const foreign = rules.originRefusal(request);
+  if (foreign !== undefined) return textReply(403, foreign);
   if (rules.isBlocked(request.path))
     throw new ConsulError('permission-denied', 403, 'Endpoint is blocked by agent configuration');
   const { method } = request;

@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest';
-import { isForeignBrowserRequest, type OriginPolicy } from './cross-origin.ts';
+import { browserRefusal, type OriginPolicy } from './cross-origin.ts';
 
-function isForeign(headers: Record<string, string>, policy: Partial<OriginPolicy> = {}): boolean {
+const isForeign = (...args: Parameters<typeof refusalOf>) => refusalOf(...args) !== undefined;
+
+function refusalOf(headers: Record<string, string>, policy: Partial<OriginPolicy> = {}) {
   const all: Record<string, string> = { host: '127.0.0.1:8500', ...headers };
-  return isForeignBrowserRequest('GET', (name) => all[name], {
+  return browserRefusal('GET', (name) => all[name], {
     allowedOrigins: [],
+    remedy: 'list it',
     localAddress: '::ffff:127.0.0.1',
     hostName: 'MyHost',
     ...policy,
@@ -37,7 +40,7 @@ test.each([
   ['the UI behind a gateway', { origin: 'https://gateway.example', 'x-forwarded-for': '192.0.2.1' }],
   ["the UI under the machine's name", { host: 'myhost:8500', origin: 'http://myhost:8500' }],
   [
-    'a page that a gateway of 0.10.0 has admitted',
+    'a page that a gateway has admitted',
     { origin: 'https://app.example', 'sec-fetch-site': 'cross-site', 'x-proconsul-cluster': 'a' },
   ],
   ['a link to the UI', { 'sec-fetch-site': 'cross-site', 'sec-fetch-dest': 'document' }],
@@ -58,4 +61,11 @@ test('allows only the origins that CORS allows', () => {
 test('an allowed origin admits its own GETs, which have no Origin', () => {
   const allowedOrigins = ['https://other.example', NAMED_HOST.origin];
   expect(isForeign({ host: NAMED_HOST.host, 'user-agent': 'Mozilla/5.0' }, { allowedOrigins })).toBe(false);
+});
+
+test('only a proxy that has rewritten Host is told to pass it on', () => {
+  expect(refusalOf({ origin: NAMED_HOST.origin })).toMatch(/another origin.*list it.*proxy_set_header/);
+  const passedOn = refusalOf(NAMED_HOST);
+  expect(passedOn).toMatch(/host name "app.example:8500".*list it/);
+  expect(passedOn).not.toContain('proxy_set_header');
 });

@@ -9,6 +9,8 @@ export interface OriginPolicy {
   readonly localAddress: string | undefined;
   /** The machine's own name, which often resolves to a loopback address. */
   readonly hostName?: string | undefined;
+  /** How to admit an origin, as a clause. */
+  readonly remedy: string;
 }
 
 /** Returns a request header by its lower-case name. */
@@ -24,14 +26,25 @@ export function isFromBrowser(header: HeaderLookup): boolean {
   return userAgent.startsWith('Mozilla/') && !userAgent.includes('PowerShell/');
 }
 
-/** Whether a web page on another origin sent the request. Following a link and non-browser clients never count. */
-export function isForeignBrowserRequest(method: string, header: HeaderLookup, policy: OriginPolicy): boolean {
-  if (!isFromBrowser(header)) return false;
+/** The text of the 403 for a request from a foreign web page, or undefined. Links and non-browser clients never get one. */
+export function browserRefusal(
+  method: string,
+  header: HeaderLookup,
+  policy: OriginPolicy,
+): string | undefined {
+  if (!isFromBrowser(header)) return undefined;
   const origin = header('origin');
-  const site = header('sec-fetch-site');
-  if (policy.allowedOrigins.some((allowed) => allowed === '*' || allowed === origin)) return false;
+  if (policy.allowedOrigins.some((allowed) => allowed === '*' || allowed === origin)) return undefined;
   const host = header('host')?.toLowerCase();
-  if (host !== undefined && isRebound(host, policy)) return true;
+  if (host !== undefined && isRebound(host, policy))
+    return `Refused a browser request that arrived on loopback for the unknown host name ${JSON.stringify(host)}. If a reverse proxy on this machine serves that name, admit the page's origin: ${policy.remedy}.`;
+  return isCrossOrigin(method, header, host)
+    ? `Refused a browser request from another origin. To admit the page's origin, ${policy.remedy}. A reverse proxy must pass on the Host header (nginx: proxy_set_header Host $http_host).`
+    : undefined;
+}
+
+function isCrossOrigin(method: string, header: HeaderLookup, host: string | undefined): boolean {
+  const [origin, site] = [header('origin'), header('sec-fetch-site')];
   // A gateway applies its own policy. A foreign page needs a preflight to send its header.
   if (site === 'same-origin' || header(CLUSTER_HEADER) !== undefined) return false;
   // A proxy may have rewritten Host, so that only `Sec-Fetch-Site` would tell.
@@ -39,11 +52,6 @@ export function isForeignBrowserRequest(method: string, header: HeaderLookup, po
   if (origin !== undefined) return hostOf(origin) !== host;
   const isNavigation = method === 'GET' && header('sec-fetch-dest') === 'document';
   return site !== undefined && site !== 'none' && !isNavigation;
-}
-
-/** The text of the 403. @param remedy how to admit an origin */
-export function foreignOriginText(remedy: string): string {
-  return `Refused a browser request from another origin, or for an unknown host name. To admit the page's origin, ${remedy}. A reverse proxy must pass on the Host header (nginx: proxy_set_header Host $http_host).`;
 }
 
 /** Whether a listen address, without its port, is reachable from this machine only. */
