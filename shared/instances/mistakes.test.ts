@@ -57,3 +57,10 @@ test.each([
 ])('the check %j can pass, and is not refused', (Check) => {
   expect(durationRefusal({ Check })).toBeUndefined();
 });
+
+test('a check of localhost gets one remedy', () => {
+  const definition = { Name: 'a', Address: '10.0.0.5', Check: { TCP: 'localhost:80' } };
+  expect(floatingMistakes(definition, machinesAt('10.0.0.1', '10.0.0.2'))[0].Text).toMatch(
+    /; probe the service's address instead \([^)]+\)$/,
+  );
+});

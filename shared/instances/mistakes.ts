@@ -87,8 +87,6 @@ function ownMistakes(definition: ServiceDefinition, machines: readonly Machine[]
   const homes = machines.filter(({ address }) => address === machine);
   const homeless = homes.length === 0 ? bound : [];
   const noAgent = Address === '' ? 'it has no address' : `no agent has the address ${quoted(Address)}`;
-  const atAgent =
-    'set Address to the IP address of the agent on that machine, or register the service at that agent';
   const found = {
     'no-address':
       Address === '' &&
@@ -96,10 +94,10 @@ function ownMistakes(definition: ServiceDefinition, machines: readonly Machine[]
       'a port without an address would resolve to whichever agent has the service; set Address, or register it at the agent on its machine',
     localhost:
       homeless.some(probesLocalhost) &&
-      `a check of localhost would probe whichever agent has the service, because ${noAgent}; probe the service's address instead (host.docker.internal for the Docker host), ${atAgent}`,
+      `a check of localhost would probe whichever agent has the service, because ${noAgent}; probe the service's address instead (host.docker.internal for the Docker host)`,
     'machine-check':
       homeless.some((check) => !probesLocalhost(check)) &&
-      `a script, Docker or systemd check would examine whichever agent has the service, because ${noAgent}; pass that address to a script as an argument, ${atAgent}`,
+      `a script, Docker or systemd check would examine whichever agent has the service, because ${noAgent}; register the service at the agent on its machine`,
     'no-scripts':
       homes.length > 0 &&
       bound.some(isScript) &&
