@@ -1,5 +1,6 @@
 /** `npm start`: runs one server agent behind a gateway with default settings until Ctrl-C. */
 
+import { resolve } from 'node:path';
 import { type LocalProcess, startProcess, whenInterrupted } from './process.ts';
 import { AGENT_PROGRAM, fetchJson, GATEWAY_PROGRAM, requirePorts } from './programs.ts';
 import { recommendedServerFlags, recommendedVariables } from './recommended.ts';
@@ -12,8 +13,10 @@ const START_TIMEOUT_MS = 30_000;
 const agentUrl = `http://127.0.0.1:${AGENT_HTTP_PORT}`;
 const gatewayUrl = `http://127.0.0.1:${GATEWAY_PORT}`;
 const extra = process.argv.slice(2);
-const keepsData = extra.some((arg) => /^--?data-dir(?:=|$)/.test(arg));
-const [, dataDir] = /^--?data-dir[=\n](.+)/m.exec(extra.join('\n')) ?? [];
+const isDev = extra.some((arg) => /^--?dev(?:=true)?$/.test(arg));
+const [, givenDir] = /^--?data-dir[=\n](.+)/m.exec(extra.join('\n')) ?? [];
+// npm runs scripts in the checkout.
+const dataDir = isDev ? undefined : resolve(givenDir ?? 'local-data');
 const installation = { servers: 1, dataDir, isLocal: true };
 
 await requirePorts([GATEWAY_PORT, AGENT_HTTP_PORT, DNS_PORT]);
@@ -42,7 +45,10 @@ function agentArgs(): string[] {
     '-ui',
     ...recommendedServerFlags(installation),
   ];
-  return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];
+  if (isDev) return [...common, ...extra];
+  // The default name is the host's, which a laptop changes with its network.
+  const own = givenDir === undefined ? ['-node=local', `-data-dir=${dataDir}`] : [];
+  return ['-server', '-bootstrap', ...own, ...common, ...extra];
 }
 
 async function waitUntilServing(): Promise<void> {
@@ -54,7 +60,7 @@ async function waitUntilServing(): Promise<void> {
       print(`Not ready after ${START_TIMEOUT_MS / 1000} s.\n${agent.output()}\n${gateway.output()}\n`);
       await stop(1);
     }
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await new Promise((waited) => setTimeout(waited, 100));
   }
 }
 
@@ -78,17 +84,16 @@ Proconsul is running.
 
   Gateway   ${gatewayUrl}          HTTP API, DNS over HTTPS at /dns-query
   Web UI    ${gatewayUrl}/ui/
-  Agent     ${agentUrl}          one server${keepsData ? '' : ', in memory: data is lost on exit'}
+  Agent     ${agentUrl}          one server
   DNS       127.0.0.1:${DNS_PORT}                UDP and TCP
+  Data      ${dataDir ?? 'in memory, and lost on exit'}
 
 Try in another terminal:
-  curl -X PUT --data '{"Name":"web","Port":80,"Tags":["rails"]}' ${gatewayUrl}/v1/agent/service/register
-  curl ${gatewayUrl}/v1/catalog/service/web?pretty
-  curl -X PUT --data 'hello' ${gatewayUrl}/v1/kv/greeting
-  curl ${gatewayUrl}/v1/kv/greeting?raw
-  dig @127.0.0.1 -p ${DNS_PORT} web.service.consul SRV
-  npx proconsul members
-${keepsData ? '' : '\nTo persist data across restarts: npm start -- -data-dir=./data\n'}
+  curl -sS -X PUT ${gatewayUrl}/v1/agent/service/register \\
+    -d '{"ID": "web-1", "Name": "web", "Address": "10.0.0.5", "Port": 8080, "Tags": ["metrics"]}'
+  curl -sS '${gatewayUrl}/v1/health/service/web?passing' | jq -c '.[].Service | {ID, Address, Port}'
+  dig +short @127.0.0.1 -p ${DNS_PORT} web.service.consul
+${isDev ? '' : '\nFor a clean slate in memory: npm start -- -dev\n'}
 Ctrl-C stops both.
 `;
 }

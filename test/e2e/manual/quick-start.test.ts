@@ -1,6 +1,6 @@
 /** Follows the README's quick start: `npm start`, the example, a second start and `npm run cluster`. */
 
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -61,7 +61,7 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig') || !hasTool('jq'))(
     };
 
     test('the README example and the quick start work, and a second start reports the port conflict', async () => {
-      const first = launch('start');
+      const first = launch('start', '-dev');
       await eventually(() => first.output().includes('Proconsul is running'), 'the start');
       for (const example of [LOOK_UP, DEREGISTER]) follow(example);
       await followQuickStart();
@@ -87,7 +87,7 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig') || !hasTool('jq'))(
     });
 
     test.runIf(prometheus)("the README's Prometheus job finds the instance, and drops it again", async () => {
-      const start = launch('start');
+      const start = launch('start', '-dev');
       onTestFinished(async () => void (await start.stop('SIGINT')));
       await eventually(() => start.output().includes('Proconsul is running'), 'the start');
       follow(LOOK_UP);
@@ -103,6 +103,42 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig') || !hasTool('jq'))(
       await expect.poll(targets).toEqual([{ instance: '10.0.0.5:8080', job: 'services', service: 'web' }]);
       follow(DEREGISTER);
       await expect.poll(targets).toEqual([]);
+    });
+
+    test("the data outlasts kill -9 and a new host name, and the banner's example is the README's", async () => {
+      const startAs = async (hostName: string, ...flags: string[]) => {
+        const script = `cd ${folder.path} && hostname ${hostName} && exec "$@"`;
+        const wrapper = [...inside(), 'unshare', '--uts', 'sh', '-c', script, 'sh'];
+        const start = startProcess({
+          name: 'start',
+          args: [join(ROOT, 'launch/start.ts'), ...flags],
+          wrapper,
+        });
+        await eventually(() => start.output().includes('Proconsul is running'), 'the start');
+        return start;
+      };
+      const pids = () =>
+        execFileSync('ip', ['netns', 'pids', network.hub], { encoding: 'utf8' }).match(/\d+/g) ?? [];
+      const killAll = async () => {
+        for (const pid of pids()) spawnSync('kill', ['-9', pid]);
+        await eventually(() => pids().length === 0);
+      };
+      onTestFinished(killAll);
+      const read = (path: string) => JSON.parse(shell(`curl -fsS 'http://127.0.0.1:8500/v1/${path}'`));
+
+      const banner = (await startAs('first')).output();
+      expect(banner).toContain(join(folder.path, 'local-data'));
+      expect(withoutSpace(banner)).toContain(withoutSpace(LOOK_UP.commands));
+      follow(LOOK_UP);
+      await killAll();
+
+      const dev = await startAs('first', '-dev');
+      expect([read('health/service/web'), dev.output()]).toEqual([[], expect.stringContaining('in memory')]);
+      await killAll();
+
+      await startAs('second');
+      await expect.poll(() => read('health/service/web?passing')).toHaveLength(1);
+      expect(read('catalog/nodes')).toHaveLength(1);
     });
 
     test('a start whose agent fails reports no success', async () => {
