@@ -4,8 +4,8 @@ import type { Logger } from '../../../shared/log.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
+import { withinDeadline } from '../../lib/deadline.ts';
 import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
-import { WorkMeter } from '../../lib/filter/work-meter.ts';
 import { decodeUserEvent, EVENT_VERSION } from './event-payload.ts';
 
 /** Prefix of a user event's name in gossip. */
@@ -67,8 +67,6 @@ export function createEventLog(options: EventLogOptions): EventLog {
   };
 }
 
-/** CPU time for which one event's filters may block the event loop. */
-const MAX_MATCHING_US = 400_000;
 const tooSlow = () => new PatternError('the filter takes too long');
 
 /**
@@ -76,19 +74,23 @@ const tooSlow = () => new PatternError('the filter takes too long');
  * sender.
  */
 function matchesFilters(event: UserEvent, { nodeName, services, log }: EventLogOptions): boolean {
-  try {
-    const meter = new WorkMeter(tooSlow);
-    if (event.nodeFilter !== '' && !compilePattern(event.nodeFilter, meter)(nodeName)) return false;
-    if (event.serviceFilter === '') return true;
-    const matchesService = compilePattern(event.serviceFilter, meter);
-    const matchesTag = event.tagFilter === '' ? undefined : compilePattern(event.tagFilter, meter);
-    const endUs = process.threadCpuUsage().user + MAX_MATCHING_US;
-    for (const [id, { Tags }] of services()) {
-      meter.reset();
+  const { nodeFilter, serviceFilter, tagFilter } = event;
+  if (nodeFilter === '' && serviceFilter === '') return true;
+  const candidates = serviceFilter === '' ? [] : [...services()];
+  let at = 0;
+  const matches = (): boolean => {
+    if (nodeFilter !== '' && !compilePattern(nodeFilter)(nodeName)) return false;
+    if (serviceFilter === '') return true;
+    const matchesService = compilePattern(serviceFilter);
+    const matchesTag = tagFilter === '' ? undefined : compilePattern(tagFilter);
+    for (const [id, { Tags }] of candidates.slice(at)) {
       if (matchesService(id) && (matchesTag === undefined || (Tags ?? []).some(matchesTag))) return true;
-      if (process.threadCpuUsage().user > endUs) throw tooSlow();
+      at++;
     }
     return false;
+  };
+  try {
+    return withinDeadline(matches, tooSlow);
   } catch (error) {
     if (!(error instanceof PatternError)) throw error;
     log.error('failed to apply a filter of the event', { event: event.name, error: error.message });

@@ -3,7 +3,8 @@
 import { type Random, randomUuid } from '../../../shared/env.ts';
 import { refused } from '../../../shared/errors.ts';
 import type { NewUserEvent, UserEvent } from '../../../shared/model/user-event.ts';
-import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
+import { withinDeadline } from '../../lib/deadline.ts';
+import { compilePattern, PatternError, tooLarge } from '../../lib/filter/pattern.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import { internalEventFire } from '../../rpc/endpoints.ts';
 import { EVENT_VERSION, encodeUserEvent } from './event-payload.ts';
@@ -25,13 +26,17 @@ export async function fireUserEvent(
 function checkFilters({ nodeFilter, serviceFilter, tagFilter }: NewUserEvent): void {
   if (tagFilter !== '' && serviceFilter === '')
     throw refused('Cannot provide tag filter without service filter');
-  const filters = { node: nodeFilter, service: serviceFilter, tag: tagFilter };
-  for (const [kind, pattern] of Object.entries(filters)) {
-    try {
-      compilePattern(pattern);
-    } catch (error) {
-      if (!(error instanceof PatternError)) throw error;
-      throw refused(`Invalid ${kind} filter: ${error.message}`);
-    }
+  const filters = Object.entries({ node: nodeFilter, service: serviceFilter, tag: tagFilter }).filter(
+    ([, pattern]) => pattern !== '',
+  );
+  let [kind, pattern] = ['', ''];
+  const compileAll = (): void => {
+    for ([kind, pattern] of filters) compilePattern(pattern);
+  };
+  try {
+    if (filters.length > 0) withinDeadline(compileAll, () => tooLarge(pattern));
+  } catch (error) {
+    if (!(error instanceof PatternError)) throw error;
+    throw refused(`Invalid ${kind} filter: ${error.message}`);
   }
 }

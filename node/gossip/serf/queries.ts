@@ -2,6 +2,7 @@
 
 import { randomInt } from '../../../shared/env.ts';
 import { ipText } from '../../../shared/formats/ip.ts';
+import { withinDeadline } from '../../lib/deadline.ts';
 import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
 import {
   conflictResponse,
@@ -232,19 +233,18 @@ function conflictRecord({ name, address, port, status, tags, versions }: SerfMem
   return { name, address, port, status: MEMBER_STATUS_NUMBER[status], tags: shownTags, ...numbers };
 }
 
-/** Whether all filters match this node. A malformed filter never matches. */
+/** Whether all filters match this node. One that is malformed or too slow never matches. */
 function matchesFilters(filters: readonly Uint8Array[], nodeName: string, tags: Tags): boolean {
-  return filters.every((bytes) => {
-    const filter = queryFilter.decode(bytes);
-    if (filter === undefined) return false;
-    if (filter.type === 'nodes') return filter.names.includes(nodeName);
-    return tagMatches(filter.expression, tags[filter.tag] ?? '');
-  });
-}
-
-function tagMatches(expression: string, value: string): boolean {
+  if (filters.length === 0) return true;
+  const decoded = filters.map((bytes) => queryFilter.decode(bytes));
+  const matchAll = (): boolean =>
+    decoded.every((filter) => {
+      if (filter === undefined) return false;
+      if (filter.type === 'nodes') return filter.names.includes(nodeName);
+      return compilePattern(filter.expression)(tags[filter.tag] ?? '');
+    });
   try {
-    return compilePattern(expression)(value);
+    return withinDeadline(matchAll, () => new PatternError('the filter takes too long'));
   } catch (error) {
     if (error instanceof PatternError) return false;
     throw error;

@@ -214,26 +214,37 @@ describe('invalid expressions', () => {
 
 describe('the work of a filter', () => {
   const checks = (count, Output) => Array(count).fill({ ...BLANK_CHECK, Output });
-  const filter = compileFilter(HealthCheck, 'Output matches "x[ab]{100}"');
+  const searches = (count) =>
+    compileFilter(HealthCheck, Array(count).fill('Output contains "b"').join(' or '));
 
   it('is done in short steps, up to a time limit', () => {
     let seconds = 0;
     const clock = { monotonicMs: () => 1000 * seconds++ };
-    const long = 'a'.repeat(4096);
-    expect([...matchingItems(filter, checks(4, long), undefined, clock)]).toHaveLength(4);
+    const [filter, long] = [searches(100), 'a'.repeat(4096)];
+    expect([...matchingItems(filter, checks(5, long), undefined, clock)]).toHaveLength(4);
     expect(() => runToCompletion(matchingItems(filter, checks(9, long), undefined, clock))).toThrow(
       'the filter takes too long',
     );
     expect([...matchingItems(filter, checks(100, 'short'), undefined, clock)]).toHaveLength(0);
   });
 
-  it.each([
-    ['one pattern', 'Output matches "x[ab]{100}"'],
-    ['many searches', Array(100).fill('Output contains "b"').join(' or ')],
-  ])('is limited for one item, with %s', (_, expression) => {
-    const matches = compileFilter(HealthCheck, expression);
-    expect(() => matches({ Output: 'a'.repeat(200_000) })).toThrow('the filter takes too long');
-    expect(matches({ Output: 'a'.repeat(100_000) })).toBe(false);
+  it('is limited for one item with many searches', () => {
+    expect(() => searches(100)({ Output: 'a'.repeat(200_000) })).toThrow('the filter takes too long');
+    expect(searches(100)({ Output: 'a'.repeat(100_000) })).toBe(false);
+  });
+
+  it('is limited for one item by what a pattern takes, and not by its size', () => {
+    const Output = 'a'.repeat(200_000);
+    const slow = compileFilter(HealthCheck, 'Output matches `(a?){500}a{400}\\b[xy]`');
+    expect(() => slow({ Output: Output.repeat(10) })).toThrow('the filter takes too long');
+    expect(slow({ Output: 'a' })).toBe(false);
+    expect(compileFilter(HealthCheck, 'Output matches "x[ab]{100}"')({ Output })).toBe(false);
+  });
+
+  it('with a pattern keeps the order across batches', () => {
+    const items = Array.from({ length: 1500 }, (_, i) => ({ ...BLANK_CHECK, Output: `${i}` }));
+    const found = runToCompletion(matchingItems(compileFilter(HealthCheck, 'Output matches "7$"'), items));
+    expect(found).toEqual(items.filter((_, i) => i % 10 === 7));
   });
 });
 

@@ -5,15 +5,22 @@ import { type ConsulError, refused } from '../../../shared/errors.ts';
 import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { isList, isMap, isStruct, type Schema, text } from '../../../shared/model/schema.ts';
+import { withinDeadline } from '../deadline.ts';
 import type { Sliceable } from '../lazy-list.ts';
 import type { Steps } from '../steps.ts';
 import { type Expression, FilterSyntaxError, type Match, type Operator, parseFilter } from './parser.ts';
-import { compilePattern, MAX_PATTERN_COST, PatternError } from './pattern.ts';
-import { patternCost } from './pattern-cost.ts';
-import { WorkMeter } from './work-meter.ts';
+import { compilePattern, type Pattern, PatternError, tooLarge } from './pattern.ts';
 
 type Predicate = (value: unknown) => boolean;
-type MeteredMatch = Match & { readonly meter: WorkMeter };
+
+/** What the comparisons of one expression share. */
+interface Evaluation {
+  /** The patterns by their source. They are compiled last, when the rest of the expression is known to be valid. */
+  readonly patterns: Map<string, Pattern | undefined>;
+  /** The characters and list items that the current item has had searched, patterns aside. */
+  work: number;
+}
+type MatchIn = Match & { readonly evaluation: Evaluation };
 
 const PREFIX = 'Failed to create boolean expression evaluator: ';
 /** Fields that expressions cannot select. */
@@ -23,16 +30,23 @@ const HIDDEN: readonly string[] = ['Config', 'Definition', 'CreateIndex', 'Modif
 const TIME_LIMIT_MS = 5000;
 /** Twice what a URL holds by default. RPCs and binding rules could carry megabytes. */
 const MAX_EXPRESSION_LENGTH = 128 * 1024;
+/** Limits on a filter's patterns together. */
+const MAX_PATTERNS = { count: 500, instructions: 50_000 };
 /** A few milliseconds at worst. */
 const WORK_PER_STEP = 200_000;
+const MAX_ITEM_WORK = 16_000_000;
 /** The work of building or visiting an item, and of one comparison. */
 const [ITEM_WORK, TEST_WORK] = [200, 4];
-const CHUNK_ITEMS = 64;
+/** The work of patterns is unknown, so their steps end by the clock. */
+const PATTERN_STEP_MS = 5;
+/** A batch with patterns is larger, because it pays for a deadline. */
+const BATCH_ITEMS = { plain: 64, withPatterns: 512 };
 
-/** A compiled expression. Throws ConsulError if one item is too much work. */
+/** A compiled expression. Throws ConsulError if one item takes too long. */
 export interface Filter extends Predicate {
-  /** The work that the latest call took. */
-  readonly meter: WorkMeter;
+  readonly hasPatterns: boolean;
+  /** Tests the items from `results.length` on, for at most one step, and appends to `results`. @returns the work */
+  advance(items: readonly unknown[], results: boolean[]): number;
 }
 
 /**
@@ -59,18 +73,25 @@ export function* matchingItems<T>(
   shown: (item: T) => unknown = (item) => item,
   { monotonicMs }: Pick<Clock, 'monotonicMs'> = realEnv.clock,
 ): Steps<T[]> {
+  // Compiling and matching each have a deadline. One pause would end in the turn that compiled, so the loop adds a second.
+  if (filter.hasPatterns) yield;
   const matching: T[] = [];
   let [leftMs, stepStartMs, work] = [TIME_LIMIT_MS, monotonicMs(), 0];
-  for (let at = 0; at < items.length; at += CHUNK_ITEMS)
-    for (const item of items.slice(at, at + CHUNK_ITEMS)) {
-      if (filter(shown(item))) matching.push(item);
-      work += ITEM_WORK + filter.meter.used;
-      if (work < WORK_PER_STEP) continue;
-      leftMs -= monotonicMs() - stepStartMs;
-      if (leftMs < 0) throw tooSlow();
-      yield;
-      [stepStartMs, work] = [monotonicMs(), 0];
+  const size = filter.hasPatterns ? BATCH_ITEMS.withPatterns : BATCH_ITEMS.plain;
+  for (let at = 0; at < items.length; at += size) {
+    const batch = items.slice(at, at + size);
+    const [tested, results]: [unknown[], boolean[]] = [batch.map((item) => shown(item)), []];
+    while (results.length < batch.length) {
+      if (work >= WORK_PER_STEP || filter.hasPatterns) {
+        leftMs -= monotonicMs() - stepStartMs;
+        if (leftMs < 0) throw tooSlow();
+        yield;
+        [stepStartMs, work] = [monotonicMs(), 0];
+      }
+      work += filter.advance(tested, results);
     }
+    matching.push(...batch.filter((_, i) => results[i]));
+  }
   return matching;
 }
 
@@ -85,19 +106,14 @@ function tooSlow(): ConsulError {
  * @throws ConsulError with Consul's message if the expression is malformed or invalid for the schema
  */
 export function compileFilter(schema: Schema, expression: string, selectorPrefix = PREFIX): Filter {
-  const meter = new WorkMeter(tooSlow);
-  if (expression === '') return Object.assign(() => true, { meter });
+  const evaluation: Evaluation = { patterns: new Map(), work: 0 };
+  if (expression === '') return filterOf(() => true, evaluation);
   try {
     if (expression.length > MAX_EXPRESSION_LENGTH)
       throw new InvalidExpression('the expression is longer than 128 KiB');
-    const parsed = parseFilter(expression);
-    refuseCostlyPatterns(parsed, MAX_PATTERN_COST + expression.length);
-    const predicate = compiled(parsed, schema, meter);
-    const filter = (item: unknown) => {
-      meter.reset();
-      return predicate(item);
-    };
-    return Object.assign(filter, { meter });
+    const predicate = compiled(parseFilter(expression), schema, evaluation);
+    if (evaluation.patterns.size > 0) compilePatterns(evaluation.patterns);
+    return filterOf(predicate, evaluation);
   } catch (thrown) {
     if (!(thrown instanceof FilterSyntaxError || thrown instanceof InvalidExpression)) throw thrown;
     throw refused((thrown.message.startsWith('Selector ') ? selectorPrefix : PREFIX) + thrown.message);
@@ -109,35 +125,70 @@ class InvalidExpression extends Error {
   override readonly name = 'UnfitExpression';
 }
 
-/** Limits the patterns together. One that is too large by itself gets its own error when it is compiled. */
-function refuseCostlyPatterns(expression: Expression, maxCost: number): void {
-  let total = 0;
-  const pending = [expression];
-  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
-    if (next.kind === 'not') pending.push(next.of);
-    else if (next.kind !== 'match') pending.push(next.left, next.right);
-    else if (next.operator === 'Matches' || next.operator === 'Not Matches') {
-      const cost = patternCost(next.value);
-      if (cost <= MAX_PATTERN_COST) total += cost;
+function filterOf(predicate: Predicate, evaluation: Evaluation): Filter {
+  const hasPatterns = evaluation.patterns.size > 0;
+  const step = (items: readonly unknown[], results: boolean[]): number => {
+    const endMs = performance.now() + PATTERN_STEP_MS;
+    let work = 0;
+    while (results.length < items.length && work < WORK_PER_STEP) {
+      evaluation.work = 0;
+      results.push(predicate(items[results.length]));
+      work += ITEM_WORK + evaluation.work;
+      if (hasPatterns && performance.now() > endMs) break;
     }
-  }
-  if (total > maxCost) throw new InvalidExpression('the regular expressions are too large together');
+    return work;
+  };
+  const advance: Filter['advance'] = hasPatterns
+    ? (items, results) => withinDeadline(() => step(items, results), tooSlow)
+    : step;
+  const matches = (item: unknown): boolean => {
+    const results: boolean[] = [];
+    advance([item], results);
+    return results[0] === true;
+  };
+  return Object.assign(matches, { hasPatterns, advance });
 }
 
-function compiled(expression: Expression, schema: Schema, meter: WorkMeter): Predicate {
-  if (expression.kind === 'match') return testAt(schema, expression.selector, { ...expression, meter });
+/** An attempt that follows an interruption goes on with the pattern that it had reached. */
+function compilePatterns(patterns: Evaluation['patterns']): void {
+  if (patterns.size > MAX_PATTERNS.count)
+    throw new InvalidExpression(`more than ${MAX_PATTERNS.count} regular expressions: join some with "|"`);
+  let current = '';
+  const compileRest = (): void => {
+    let instructions = 0;
+    for (const [source, known] of patterns) {
+      current = source;
+      const pattern = known ?? compilePattern(source);
+      patterns.set(source, pattern);
+      instructions += pattern.instructions;
+      if (instructions > MAX_PATTERNS.instructions) throw tooLargeTogether();
+    }
+  };
+  const tooLargeTogether = () => new InvalidExpression('the regular expressions are too large together');
+  try {
+    withinDeadline(compileRest, () => (patterns.size === 1 ? tooLarge(current) : tooLargeTogether()));
+  } catch (thrown) {
+    if (!(thrown instanceof PatternError)) throw thrown;
+    throw new InvalidExpression(
+      `Failed to compile regular expression ${JSON.stringify(current)}: ${thrown.message}`,
+    );
+  }
+}
+
+function compiled(expression: Expression, schema: Schema, evaluation: Evaluation): Predicate {
+  if (expression.kind === 'match') return testAt(schema, expression.selector, { ...expression, evaluation });
   if (expression.kind === 'not') {
-    const of = compiled(expression.of, schema, meter);
+    const of = compiled(expression.of, schema, evaluation);
     return (item) => !of(item);
   }
   // Chains are right-associative and can be long, so iterate instead of recursing.
   const operands: Predicate[] = [];
   let rest: Expression = expression;
   while (rest.kind === expression.kind && 'left' in rest) {
-    operands.push(compiled(rest.left, schema, meter));
+    operands.push(compiled(rest.left, schema, evaluation));
     rest = rest.right;
   }
-  operands.push(compiled(rest, schema, meter));
+  operands.push(compiled(rest, schema, evaluation));
   return expression.kind === 'and'
     ? (item) => operands.every((predicate) => predicate(item))
     : (item) => operands.some((predicate) => predicate(item));
@@ -147,7 +198,7 @@ function compiled(expression: Expression, schema: Schema, meter: WorkMeter): Pre
  * Compiles the remainder of a selector. A missing field has its zero value, a missing map key has a fixed
  * result per operator, and an object list matches if any element does.
  */
-function testAt(schema: Schema, [part, ...rest]: readonly string[], match: MeteredMatch): Predicate {
+function testAt(schema: Schema, [part, ...rest]: readonly string[], match: MatchIn): Predicate {
   if (part === undefined) return testOf(schema, match);
   if (isList(schema) && isStruct(schema.of)) {
     const predicate = testAt(schema.of, [part, ...rest], match);
@@ -183,15 +234,15 @@ const KINDS: Readonly<Record<string, readonly [operators: readonly Operator[], z
   objects: [SIZED],
 };
 
-function testOf(schema: Schema, { meter, operator, selector, value }: MeteredMatch): Predicate {
+function testOf(schema: Schema, { evaluation, operator, selector, value }: MatchIn): Predicate {
   const name = selector.join('.');
   const [operators, zero] = KINDS[isList(schema) && isStruct(schema.of) ? 'objects' : schema.is] ?? [];
   if (!operators?.includes(operator))
     throw new InvalidExpression(`Invalid match operator "${operator}" for selector "${name}"`);
-  const predicate = positiveTest(operator, value, schema, name, meter);
+  const predicate = positiveTest(operator, value, schema, name, evaluation);
   const isNegated = operator.includes('Not');
   return (found) => {
-    meter.add(TEST_WORK);
+    charge(evaluation, TEST_WORK);
     return predicate(found ?? zero) !== isNegated;
   };
 }
@@ -201,7 +252,7 @@ function positiveTest(
   value: string,
   { is }: Schema,
   name: string,
-  meter: WorkMeter,
+  evaluation: Evaluation,
 ): Predicate {
   switch (operator) {
     case 'Equal':
@@ -215,27 +266,22 @@ function positiveTest(
     case 'In':
     case 'Not In':
       return (found) => {
-        if (typeof found === 'string' || Array.isArray(found)) meter.add(found.length);
+        if (typeof found === 'string' || Array.isArray(found)) charge(evaluation, found.length);
         return isIn(value, found);
       };
     case 'Matches':
     case 'Not Matches':
-      return patternTest(value, meter);
+      evaluation.patterns.set(value, undefined);
+      return (found) => typeof found === 'string' && evaluation.patterns.get(value)?.(found) === true;
     default:
       return operator satisfies never;
   }
 }
 
-function patternTest(value: string, meter: WorkMeter): Predicate {
-  try {
-    const matches = compilePattern(value, meter);
-    return (found) => typeof found === 'string' && matches(found);
-  } catch (thrown) {
-    if (!(thrown instanceof PatternError)) throw thrown;
-    throw new InvalidExpression(
-      `Failed to compile regular expression ${JSON.stringify(value)}: ${thrown.message}`,
-    );
-  }
+/** Call it before the work. @throws ConsulError if one item is too much work */
+function charge(evaluation: Evaluation, work: number): void {
+  evaluation.work += work;
+  if (evaluation.work > MAX_ITEM_WORK) throw tooSlow();
 }
 
 function coerced(value: string, isBool: boolean, name: string): boolean | number {

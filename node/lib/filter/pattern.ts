@@ -1,64 +1,78 @@
 /**
- * User-supplied regular expressions in RE2 syntax, as in Go and Consul. Matching takes linear time, which
- * prevents denial of service through catastrophic backtracking.
+ * User-supplied regular expressions in RE2 syntax, as in Go and Consul. Matching takes linear time, but that and compiling
+ * can still take seconds. Whoever serves a request runs both `withinDeadline`.
  */
 
-import { RE2JSSyntaxException, RE2Set } from 're2js';
-import { patternCost } from './pattern-cost.ts';
-import type { WorkMeter } from './work-meter.ts';
+import { RE2JSCompileException, RE2JSSyntaxException, RE2Set } from 're2js';
 
 /** `message` is Go's: ``error parsing regexp: missing closing ]: `[` ``. */
 export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
-/** Pattern size limits. In the worst case, each input character visits every instruction. */
+/** Limits on one pattern. They allow an alternation of several hundred names. */
 export const MAX_SOURCE_LENGTH = 16_384;
 export const MAX_INSTRUCTIONS = 5000;
-/** About 0.1 s. It is far above `MAX_INSTRUCTIONS`, so that an inexact estimate refuses no real pattern. */
-export const MAX_PATTERN_COST = 40_000;
 /** For the states that matching caches. The library's default is 8 MiB for each of a filter's patterns. */
-const CACHE_BYTES_PER_INSTRUCTION = 1024;
+const CACHE_BYTES = { base: 16 * 1024, perCharacter: 1024 };
 
-/**
- * @param meter is charged for the worst case of each test
- * @returns a function that tests for a match anywhere in a text, unless the pattern is anchored
- * @throws PatternError
- */
-export function compilePattern(source: string, meter?: WorkMeter): (text: string) => boolean {
-  refuseCostlyPattern(source);
-  // Unlike `RE2JS.compile`, a set builds no one-pass tables for an anchored pattern. They can take 8 MiB and 70 ms.
-  const set = new RE2Set(RE2Set.UNANCHORED, 0, (patternCost(source) + 2) * CACHE_BYTES_PER_INSTRUCTION);
-  try {
-    set.add(source);
-  } catch (error) {
-    throw error instanceof RE2JSSyntaxException ? syntaxError(error, source) : error;
-  }
-  set.compile();
-  const instructions = set.prog.numInst();
-  if (instructions > MAX_INSTRUCTIONS) throw tooLarge(source);
+/** Tests for a match anywhere in a text, unless the pattern is anchored. */
+export interface Pattern {
+  (text: string): boolean;
+  readonly instructions: number;
+}
+
+/** @throws PatternError */
+export function compilePattern(source: string): Pattern {
+  const set = compiledSet(source);
+  const matches = interruptible(
+    set,
+    () => compiledSet(source),
+    (each, text) => each.match(text).length > 0,
+  );
+  return Object.assign(matches, { instructions: set.prog.numInst() });
+}
+
+/** A match that is interrupted may leave the library's caches half updated, so the next one compiles anew. */
+export function interruptible<Program, Result>(
+  first: Program,
+  compile: () => Program,
+  match: (program: Program, text: string) => Result,
+): (text: string) => Result {
+  let idle: Program | undefined = first;
   return (text) => {
-    meter?.add(instructions * (text.length + 1));
-    return set.match(text).length > 0;
+    const program = idle ?? compile();
+    idle = undefined;
+    const result = match(program, text);
+    idle = program;
+    return result;
   };
 }
 
-/** @throws PatternError if compiling the pattern would take too long */
-export function refuseCostlyPattern(source: string): void {
-  if (source.length > MAX_SOURCE_LENGTH || patternCost(source) > MAX_PATTERN_COST) throw tooLarge(source);
-}
-
-/** Go's error for one of the library. */
-export function syntaxError(
-  { error, input }: Pick<RE2JSSyntaxException, 'error' | 'input'>,
-  source: string,
-): PatternError {
+/** Go's error for one of the library. Other errors are returned unchanged. */
+export function patternError(error: unknown, source: string): unknown {
+  if (error instanceof RE2JSCompileException) return tooLarge(source);
+  if (!(error instanceof RE2JSSyntaxException)) return error;
   // If the library reports no fragment, Go reports the whole expression, or '' for a trailing backslash.
-  const place = input ?? (error.startsWith('trailing') ? '' : source);
-  return new PatternError(`error parsing regexp: ${error}: \`${place}\``);
+  const place = error.input ?? (error.error.startsWith('trailing') ? '' : source);
+  return new PatternError(`error parsing regexp: ${error.error}: \`${place}\``);
 }
 
 /** Go's error for an oversized pattern. */
 export function tooLarge(source: string): PatternError {
   return new PatternError(`error parsing regexp: expression too large: \`${source.slice(0, 64)}\``);
+}
+
+function compiledSet(source: string): RE2Set {
+  if (source.length > MAX_SOURCE_LENGTH) throw tooLarge(source);
+  // Unlike `RE2JS.compile`, a set builds no one-pass tables for an anchored pattern. They can take 8 MiB and 70 ms.
+  const set = new RE2Set(RE2Set.UNANCHORED, 0, CACHE_BYTES.base + CACHE_BYTES.perCharacter * source.length);
+  try {
+    set.add(source);
+    set.compile();
+  } catch (error) {
+    throw patternError(error, source);
+  }
+  if (set.prog.numInst() > MAX_INSTRUCTIONS) throw tooLarge(source);
+  return set;
 }

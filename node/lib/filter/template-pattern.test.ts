@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
-import { syntaxError } from './pattern.ts';
+import { patternError } from './pattern.ts';
 import { compileGroups } from './template-pattern.ts';
 
 test('the size limit applies to the pattern as it was written', () => {
@@ -30,7 +30,7 @@ test("results and errors are the library's for the pattern as it was written", a
           RE2JS.compile(source)
             .exec(text)
             ?.map((group) => group ?? ''),
-        (error) => syntaxError(error, source),
+        (error) => patternError(error, source),
       );
       expect(
         outcome(

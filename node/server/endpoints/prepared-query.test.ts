@@ -102,14 +102,17 @@ describe('a prepared query', () => {
     expect(harness.index).toBe(index);
   });
 
-  it('is not logged if its pattern would take long to compile', () => {
+  it.each([
+    ['a{1000}'.repeat(1300), 'expression too large'],
+    ['a{1000}'.repeat(10), 'expression too large'],
+    ['(', 'missing closing )'],
+    ['[^[:]', 'invalid character class range'],
+  ])('is not logged if its pattern does not compile in time (%#)', (Regexp, problem) => {
     const { index } = harness;
-    const refusalOf = (count) =>
-      refusal(preparedQuery('q', { Template: { ...TEMPLATE, Regexp: 'a{1000}'.repeat(count) } }));
-    const early = refusalOf(100);
+    expect(refusal(preparedQuery('q', { Template: { ...TEMPLATE, Regexp } }))).toContain(
+      `500 raft apply failed: failed compiling template: Bad Regexp: error parsing regexp: ${problem}`,
+    );
     expect(harness.index).toBe(index);
-    // Apply refuses this one.
-    expect(refusalOf(10)).toBe(early);
   });
 
   it('can be updated only if it exists', () => {
@@ -187,6 +190,7 @@ describe('a log entry with a template has the outcome that it had in 0.11.0', ()
   it.each([
     ['deep groups', nested('(a)'), 'stored'],
     ['deep groups around literal parentheses', nested('[(]\\(\\Q(\\E(?i)(?P<n>a)'), 'stored'],
+    ['a pattern beyond the deadline', `(?i)[${'\\pL\\PN'.repeat(1500)}]`, 'stored'],
     ['deep groups that are not closed', '(?:'.repeat(300), 'refused'],
     ['deep groups around a mistake', nested('*a'), 'refused'],
     ['too many deep captures', nested('a', '('), 'refused'],

@@ -9,8 +9,9 @@ import type {
   PreparedQueryDefinition,
   QueryMatches,
 } from '../../../shared/model/prepared-query.ts';
-import { PatternError } from '../../lib/filter/pattern.ts';
-import { refuseCostlyGroups } from '../../lib/filter/template-pattern.ts';
+import { withinDeadline } from '../../lib/deadline.ts';
+import { PatternError, tooLarge } from '../../lib/filter/pattern.ts';
+import { compileGroups } from '../../lib/filter/template-pattern.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
@@ -33,6 +34,7 @@ import {
   setQuery,
 } from '../../state/prepared-queries/prepared-queries.ts';
 import { queryMatches } from '../../state/prepared-queries/query-matches.ts';
+import { compileLogged } from '../../state/prepared-queries/stored-pattern.ts';
 import { type QueryResult, resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
@@ -131,7 +133,7 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
   // Apply checks this again. Checking here keeps requests that need no permission from growing the log.
   const ofSession = sessionProblem(tables, query.Session);
   if (ofSession !== undefined) throw refused(`raft apply failed: ${ofSession}`);
-  refuseCostlyTemplate(query);
+  refuseBadPattern(query);
   if (op === 'update') return querySet({ query, ...(cas !== undefined && { cas }) });
   // An ID takes precedence over an equal name.
   const isTaken = (id: string) =>
@@ -140,10 +142,15 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
   return querySet({ query: { ...query, ID } });
 }
 
-/** Every server would compile the pattern when it applies the entry. The error is the one that apply gives a large pattern. */
-function refuseCostlyTemplate({ Template: template }: PreparedQueryDefinition): void {
+/** Every server compiles a logged pattern without a deadline, at every replay. The errors are those of apply. */
+function refuseBadPattern({ Template: { Type, Regexp } }: PreparedQueryDefinition): void {
+  if (Type === '' || Regexp === '') return;
   try {
-    if (template.Type !== '') refuseCostlyGroups(template.Regexp);
+    // Apply would store a pattern that is only too deep, so the second call refuses that.
+    withinDeadline(
+      () => compileLogged(Regexp) ?? compileGroups(Regexp),
+      () => tooLarge(Regexp),
+    );
   } catch (thrown) {
     if (!(thrown instanceof PatternError)) throw thrown;
     throw refused(`raft apply failed: failed compiling template: Bad Regexp: ${thrown.message}`);

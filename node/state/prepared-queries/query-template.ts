@@ -47,7 +47,7 @@ export function compileTemplate(
   return (name) => {
     if (expressions * name.length > MAX_FILLED_LENGTH)
       throw new Refusal('the name is too long for this query template');
-    const service = fillIn({ fullName: name, prefix, groups: groupsOf(name) ?? [] }) as QueryService;
+    const service = fillIn({ fullName: name, prefix, groups: groupsIn(name, groupsOf) }) as QueryService;
     const tags = service.Tags ?? [];
     return { ...service, Tags: template.RemoveEmptyTags ? tags.filter((tag) => tag !== '') : tags };
   };
@@ -73,6 +73,16 @@ function compileRegexp(source: string, compile: CompileStored): Groups | undefin
     return compile(source);
   } catch (thrown) {
     if (thrown instanceof PatternError) throw new Refusal(`Bad Regexp: ${thrown.message}`);
+    throw thrown;
+  }
+}
+
+function groupsIn(name: string, groupsOf: Groups): readonly string[] {
+  try {
+    return groupsOf(name) ?? [];
+  } catch (thrown) {
+    if (thrown instanceof PatternError)
+      throw new Refusal("the query template's Regexp takes too long for this name");
     throw thrown;
   }
 }

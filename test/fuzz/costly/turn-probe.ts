@@ -1,6 +1,6 @@
 /** Preloaded into each process. Reports the turns of its event loop that take a notable share of the limit. */
 
-const NOTABLE_MS = 250;
+const NOTABLE_MS = Number(process.env.TURN_PROBE_MS ?? 250);
 let last = process.threadCpuUsage().user;
 
 // System time is excluded, because it includes page faults under memory pressure.

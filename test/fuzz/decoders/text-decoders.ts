@@ -7,9 +7,10 @@ import { Http1ResponseParser } from '../../../node/agent/checks/http1-response.t
 import { decodeConfigEntry } from '../../../node/http/config-entry-body.ts';
 import { readJsonBody } from '../../../node/http/json-body.ts';
 import { parseTarget } from '../../../node/http/url-path.ts';
+import { withinDeadline } from '../../../node/lib/deadline.ts';
 import { compileFilter } from '../../../node/lib/filter/apply.ts';
 import { compilePattern } from '../../../node/lib/filter/pattern.ts';
-import { compileGroups, refuseCostlyGroups } from '../../../node/lib/filter/template-pattern.ts';
+import { compileGroups } from '../../../node/lib/filter/template-pattern.ts';
 import { splitTemplate } from '../../../node/lib/interpolation.ts';
 import { parseRfc3339 } from '../../../node/lib/rfc-3339.ts';
 import { claimsIn } from '../../../node/server/logins/claims.ts';
@@ -123,6 +124,7 @@ function aliasBomb(size: number): string {
 }
 
 const JSON_INPUTS = { samples: [SERVICE], fragments: JSON_FRAGMENTS, shapes: JSON_SHAPES };
+const bounded = (compile: () => unknown) => withinDeadline(compile, () => new Error('too slow'));
 const PATTERN_INPUTS = {
   samples: ['^(web|db)-[0-9]{1,3}\\.(?i:eu)$'],
   fragments: PATTERN_FRAGMENTS,
@@ -170,10 +172,14 @@ export const TEXT_DECODERS: readonly Decoder[] = [
       (_, size) => `${repeat('not (', Math.min(size, 450))}!`,
     ],
   },
-  { name: 'regular expression', decode: ofText(compilePattern), ...PATTERN_INPUTS },
+  {
+    name: 'regular expression',
+    decode: ofText((text) => bounded(() => compilePattern(text))),
+    ...PATTERN_INPUTS,
+  },
   {
     name: "a query template's regular expression",
-    decode: ofText((text) => [refuseCostlyGroups(text), compileGroups(text)]),
+    decode: ofText((text) => bounded(() => compileGroups(text))),
     ...PATTERN_INPUTS,
   },
   {

@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest';
+import { withinDeadline } from './deadline.ts';
+
+const tooSlow = () => new Error('too slow');
+
+test('passes on the result or the error', () => {
+  expect(withinDeadline(() => 7, tooSlow)).toBe(7);
+  expect(() => withinDeadline(() => JSON.parse('{'), tooSlow)).toThrow(SyntaxError);
+});
+
+test('ends a computation that never would', () => {
+  const spin = () => {
+    for (;;);
+  };
+  expect(() => withinDeadline(spin, tooSlow)).toThrow('too slow');
+});
+
+test('one long pause, as of the garbage collector, refuses nothing', () => {
+  let attempts = 0;
+  const work = () => {
+    if (++attempts === 1) for (;;);
+    return 'done';
+  };
+  expect(withinDeadline(work, tooSlow)).toBe('done');
+});
+
+test('time without a core refuses nothing', () => {
+  const waitFor = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  expect(withinDeadline(() => waitFor(200), tooSlow)).toBe('timed-out');
+});

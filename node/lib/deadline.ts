@@ -1,0 +1,48 @@
+/** Interrupts a synchronous computation, such as a library's, that takes too much CPU time. */
+
+import { type Context, createContext, Script } from 'node:vm';
+
+/** The CPU time of one attempt, and so of the longest part that cannot be resumed. */
+const ATTEMPT_MS = 30;
+/** No further attempt begins after this much. */
+const TOTAL_MS = 50;
+/** Limits the overshoot if a starved process suddenly gets a whole core. */
+const MAX_STRETCH = 2;
+
+let runner: { readonly script: Script; readonly context: Context } | undefined;
+
+/**
+ * Runs `work`, and again if it is interrupted: the runtime's timeout measures elapsed time, which a garbage collection or
+ * a busy machine can use up. Each attempt starts a thread, so pass a batch of work.
+ *
+ * An interruption skips `catch` and `finally`. `work` must therefore change nothing that is shared, and may keep its
+ * progress only in single assignments. Never use this while applying the log, since the result depends on the machine.
+ *
+ * @throws the result of `tooSlow` after about 60 ms of CPU time, or what `work` throws
+ */
+export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
+  runner ??= { script: new Script('work()'), context: createContext() };
+  const { script, context } = runner;
+  const startMs = cpuMs();
+  let [timeoutMs, usedMs] = [ATTEMPT_MS, 0];
+  for (let attempt = 1; attempt <= 2 || usedMs < TOTAL_MS; attempt++) {
+    context.work = work;
+    try {
+      return script.runInContext(context, { timeout: Math.ceil(timeoutMs), displayErrors: false });
+    } catch (error) {
+      if (Object(error).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
+    } finally {
+      context.work = undefined;
+    }
+    const attemptMs = cpuMs() - startMs - usedMs;
+    usedMs += attemptMs;
+    const wantedMs = attempt === 1 ? ATTEMPT_MS : Math.min(ATTEMPT_MS, 2 * ATTEMPT_MS - usedMs);
+    timeoutMs *= Math.min(MAX_STRETCH, wantedMs / Math.min(attemptMs, timeoutMs));
+  }
+  throw tooSlow();
+}
+
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1000;
+}

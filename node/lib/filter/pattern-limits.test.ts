@@ -1,0 +1,92 @@
+import { RE2JS } from 're2js';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Node } from '../../../shared/model/catalog.ts';
+import { withinDeadline } from '../deadline.ts';
+import { compileFilter } from './apply.ts';
+import { compilePattern, interruptible } from './pattern.ts';
+import { compileGroups } from './template-pattern.ts';
+
+/** The patterns differ, because equal ones are compiled once. */
+const filterOf = (pattern, count) =>
+  Array.from({ length: count }, (_, i) => `Node matches \`${pattern}|${i}\``).join(' or ');
+
+test("a filter's patterns are limited together, and many ordinary ones are accepted", () => {
+  expect(() => compileFilter(Node, filterOf('a{1000}', 50))).toThrow('too large together');
+  expect(() => compileFilter(Node, filterOf('a', 501))).toThrow(
+    'more than 500 regular expressions: join some',
+  );
+  expect(compileFilter(Node, filterOf('^web-[0-9a-f]{12}$', 100))({ Node: 'web-0123456789ab' })).toBe(true);
+});
+
+test('a pattern that compiles slowly to a small program is refused, unless it is a stored template', () => {
+  const source = `(?i)[${'\\pL\\PN'.repeat(1500)}]`;
+  expect(() => compileFilter(Node, filterOf(source, 7))).toThrow('too large together');
+  expect(compileGroups(source)('x')).toEqual(['x']);
+});
+
+test('a match that was interrupted leaves nothing to the next one', () => {
+  let programs = 0;
+  const match = interruptible(
+    programs,
+    () => ++programs,
+    (program, text) => {
+      while (text === 'endless');
+      return program;
+    },
+  );
+  expect([match(''), match('')]).toEqual([0, 0]);
+  expect(() =>
+    withinDeadline(
+      () => match('endless'),
+      () => new Error('too slow'),
+    ),
+  ).toThrow('too slow');
+  const interrupted = programs;
+  expect([match(''), match('')]).toEqual([interrupted + 1, interrupted + 1]);
+});
+
+describe('one-pass tables', () => {
+  const letter = (i) => String.fromCodePoint(256 + 2 * i);
+  const optional = (count, atom) => Array.from({ length: count }, (_, i) => `${atom(i)}?`).join('');
+  const letters = optional(490, letter);
+  const classes = optional(
+    450,
+    (i) => `[${Array.from({ length: 30 }, (_, j) => letter(30 * i + j)).join('')}]`,
+  );
+
+  /** The tables are typed arrays. Unlike time, their total size is the same on every machine. */
+  function tableBytes(run) {
+    let bytes = 0;
+    onTestFinished(() => vi.unstubAllGlobals());
+    for (const type of [Int32Array, Uint32Array]) {
+      const construct = (_, args) => {
+        const array = new type(...args);
+        bytes += array.byteLength;
+        return array;
+      };
+      vi.stubGlobal(type.name, new Proxy(type, { construct }));
+    }
+    run();
+    return bytes;
+  }
+
+  test('are visible to these tests', () => {
+    expect(tableBytes(() => RE2JS.compile(`^${letters}$`))).toBeGreaterThan(1e6);
+  });
+
+  describe.each([
+    ['optional letters', `^${letters}$`, letter(3)],
+    ['optional classes', `^${classes}$`, letter(31)],
+    ['a repeated Unicode class', '^\\pL{990}$', 'é'.repeat(990)],
+    ['an anchor behind an impossible alternative', `[^\\x00-\\x{10FFFF}]|^${letters}$`, letter(3)],
+    ['optional letters without an anchor', `${letters}$`, letter(3)],
+    ['a repeated Unicode class without an anchor', '\\pL{990}$', 'é'.repeat(990)],
+  ])('are not built for %s', (_, source, text) => {
+    test('in a filter or event', () => {
+      expect(tableBytes(() => expect(compilePattern(source)(text)).toBe(true))).toBeLessThan(500_000);
+    });
+    test('in a template', () => {
+      expect(tableBytes(() => compileGroups(source))).toBeLessThan(500_000);
+    });
+  });
+});
