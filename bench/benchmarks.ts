@@ -52,6 +52,13 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'Linux',
   },
   {
+    name: 'uploads',
+    file: 'throughput/uploads.ts',
+    minutes: 2,
+    summary: 'The memory of each kind of member under 600 concurrent uploads',
+    needs: 'Linux',
+  },
+  {
     name: 'large-values',
     file: 'throughput/large-values.ts',
     minutes: 1,

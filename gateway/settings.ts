@@ -187,9 +187,9 @@ const SETTINGS = {
     default: '1048576',
   }),
   uploadBudgetBytes: setting('GATEWAY_UPLOAD_BUDGET', {
-    help: 'Memory for all buffered request bodies, in bytes, divided among the processes. Further uploads receive 503. Defaults to 32 MiB on Workers.',
-    type: integer(1024, 2 ** 34),
-    default: '134217728',
+    help: 'Memory for all buffered request bodies, in bytes, divided among the processes. Further uploads receive 503. 0 uses an eighth of `-memory-limit`, at most 128 MiB per process. Defaults to 32 MiB on Workers.',
+    type: integer(0, 2 ** 34),
+    default: '0',
   }),
   responseLimitBytes: setting('GATEWAY_RESPONSE_BUFFER_LIMIT', {
     help: 'Largest response that is buffered for retries and caching, in bytes. Larger responses are streamed, unless coalesced requests can share them.',

@@ -7,6 +7,7 @@ import type { Context } from 'hono';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { badRequest, withDivision } from '../../shared/errors.ts';
 import { concatChunks } from '../../shared/http/body.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import { LIGHT_CALLER_BODIES } from '../../shared/load/limits.ts';
 import type { Logger } from '../../shared/log.ts';
 import { createGauge } from '../gauge.ts';
@@ -38,7 +39,9 @@ export function bodyLimit(
   const fits = ({ admission }: Exchange, bytes: number, heldBytes: number): boolean => {
     const totalBytes = buffered.total();
     const { share, smallBytes } = admission?.caller.bodyLimits ?? LIGHT_CALLER_BODIES;
-    const budget = uploadBudgetBytes * (heldBytes + bytes > smallBytes ? LARGE_BODY_SHARE * share : 1);
+    const budget =
+      (uploadBudgetBytes || ledger.uploadBudgetBytes) *
+      (heldBytes + bytes > smallBytes ? LARGE_BODY_SHARE * share : 1);
     return totalBytes + bytes <= budget || totalBytes <= heldBytes;
   };
 

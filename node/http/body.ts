@@ -2,6 +2,7 @@
 
 import type { Readable } from 'node:stream';
 import { ConsulError } from '../../shared/errors.ts';
+import { ledger } from '../../shared/load/ledger.ts';
 import { type BodyLimits, LIGHT_CALLER_BODIES } from '../../shared/load/limits.ts';
 import { findHeader, type Incoming } from './message.ts';
 
@@ -10,11 +11,7 @@ const EMPTY_BODY = new Uint8Array(0);
 /** Limit on draining an oversized body, as in a gateway. Beyond it, the connection is closed and the response may be lost. */
 const MAX_DRAIN_BYTES = 64 * 1024 * 1024;
 
-/**
- * Limit on the bodies of all unfinished requests, so that slow clients or servers cannot exhaust memory. Above it, only small
- * bodies are accepted.
- */
-const MAX_IN_FLIGHT_BYTES = 128 * 1024 * 1024;
+/** The bodies of all unfinished requests. Above the budget, only small ones are accepted. */
 let inFlightBytes = 0;
 
 /**
@@ -35,8 +32,8 @@ export function readBody(
   const source = bodyOf(incoming);
   if (source instanceof Uint8Array) return Promise.resolve(source.length > limitBytes ? 'too-large' : source);
   let heldBytes = 0;
+  const chunks: Buffer[] = [];
   const arrived = new Promise<Uint8Array | 'too-large'>((resolve, reject) => {
-    const chunks: Buffer[] = [];
     let length = 0;
     let isRefused = false;
     source.on('data', (chunk: Buffer) => {
@@ -44,7 +41,7 @@ export function readBody(
       if (length > limitBytes + MAX_DRAIN_BYTES) resolve('too-large');
       if (length > limitBytes || isRefused) return;
       const { share, smallBytes } = caller?.bodyLimits ?? LIGHT_CALLER_BODIES;
-      isRefused = length > smallBytes && inFlightBytes + chunk.length > MAX_IN_FLIGHT_BYTES * share;
+      isRefused = length > smallBytes && inFlightBytes + chunk.length > ledger.uploadBudgetBytes * share;
       if (isRefused) {
         reject(overloadedError());
         return;
@@ -56,7 +53,7 @@ export function readBody(
     source.on('end', () => {
       if (isAborted(source)) reject(truncatedError());
       else if (length > limitBytes) resolve('too-large');
-      else
+      else if (!isRefused)
         resolve(chunks.length === 1 && chunks[0] !== undefined ? chunks[0] : Buffer.concat(chunks, length));
     });
     source.on('error', () => reject(truncatedError()));
@@ -67,6 +64,8 @@ export function readBody(
     });
   });
   return arrived.finally(() => {
+    // The listeners live as long as the request, and would keep this second copy.
+    chunks.length = 0;
     inFlightBytes -= heldBytes;
   });
 }

@@ -25,6 +25,6 @@ test('one long pause, as of the garbage collector, refuses nothing', () => {
 });
 
 test('time without a core refuses nothing', () => {
-  const waitFor = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-  expect(withinDeadline(() => waitFor(200), tooSlow)).toBe('timed-out');
+  const idle = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
+  expect(withinDeadline(idle, tooSlow)).toBe('timed-out');
 });

@@ -4,13 +4,15 @@
  * the one that was authorized.
  */
 
-import { isNativeAccelerationEnabled, type Options, Packr } from 'msgpackr';
+import { isNativeAccelerationEnabled, type Options, Packr, RESET_BUFFER_MODE } from 'msgpackr';
 import { objectOf } from '../../shared/collections/sparse-object.ts';
 import { surveyMsgpack } from './msgpack-survey.ts';
 
 export interface Codec {
   /** @returns a view of a larger buffer */
   pack(value: unknown): Buffer;
+  /** Allocates nothing. @returns bytes that the next call of any codec overwrites */
+  packBriefly(value: unknown): Buffer;
   /**
    * @param keepsProtoKey false decodes `__proto__` as `__proto_`, as servers below protocol level 5 do
    * @throws Error if the bytes are malformed, or have an extension type that `pack` does not write
@@ -37,6 +39,7 @@ export function createPackr(given: Options = {}): Codec {
   const withMaps = new Packr({ ...options, mapsAsObjects: false });
   return {
     pack: (value) => withoutExcess(packr.pack(value)),
+    packBriefly: (value) => packr.pack(value, RESET_BUFFER_MODE),
     unpack(bytes, keepsProtoKey = true) {
       const { foreignExtension, indexKeys } = surveyMsgpack(bytes);
       if (foreignExtension !== undefined)

@@ -1,7 +1,9 @@
 /** Creates a server's Raft node from its configuration. */
 
 import { join } from 'node:path';
-import type { RaftNodeOptions } from '../raft/driver/options.ts';
+import { SHARES } from '../../shared/load/limits.ts';
+import { memoryLimit } from '../../shared/node/memory-limit.ts';
+import { DEFAULT_THRESHOLD_BYTES, type RaftNodeOptions } from '../raft/driver/options.ts';
 import { RaftDriver } from '../raft/driver/raft-driver.ts';
 import type { NodeId, RaftNode } from '../raft/types.ts';
 import type { ServerOptions } from './options.ts';
@@ -35,7 +37,7 @@ export function createRaftNode(
     snapshotIntervalMs: config.raftSnapshotIntervalMs,
     snapshotThreshold: config.raftSnapshotThreshold,
     trailingLogs: config.raftTrailingLogs,
-    ...(dataDir === undefined && { snapshotThresholdBytes: MEMORY_LOG_BYTES }),
+    snapshotThresholdBytes: dataDir === undefined ? MEMORY_LOG_BYTES : logBytes(config.memoryMaxBytes),
     marksLogEnd: platform === undefined,
     replication: replicationMetrics(metrics, env.clock),
     onRecovery: async (survivors, former) => {
@@ -44,4 +46,9 @@ export function createRaftNode(
     },
   };
   return platform?.createRaft(options) ?? new RaftDriver(options);
+}
+
+/** The log since the last snapshot is in memory too. @param configuredBytes 0 for the memory of the machine or cgroup */
+function logBytes(configuredBytes: number): number {
+  return Math.min(DEFAULT_THRESHOLD_BYTES, SHARES.raftLog * (configuredBytes || memoryLimit()));
 }

@@ -10,17 +10,17 @@ import {
   LIGHT_CALLER_REQUESTS,
   NOTABLE_WAIT_MS,
   OVERLOAD_MS,
+  UPLOAD_PARTS,
 } from '../load/limits.ts';
 import { Flow, type Scheduler, type Task } from '../load/scheduler.ts';
 import type { PlannedWait, WaitEnds } from '../load/wait-ends.ts';
+import type { UploadGate, UploadPass } from './upload-gate.ts';
 
 /**
  * A caller that exceeds this for `OVERLOAD_MS` has its further uploads queued. Raft replicates at most this much at once,
  * so they would only fill buffers that all callers share.
  */
 const MAX_UPLOAD_BYTES = 8 << 20;
-/** Beyond this they are queued at once, or a burst would take the whole budget for bodies. */
-const MAX_BURST_BYTES = 32 << 20;
 /** Smaller bodies, such as renewals and heartbeats, never wait behind uploads. Larger ones are streamed. */
 const UPLOAD_BYTES = { min: 16 << 10, max: 1 << 20 };
 /** Decoding a body of this size takes microseconds. */
@@ -94,6 +94,7 @@ export interface Shared {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly waitEnds: WaitEnds;
+  readonly uploads: UploadGate;
 }
 
 export class Admission {
@@ -106,6 +107,7 @@ export class Admission {
   #task: Task | undefined;
   #uploadBytes = 0;
   #receivedBytes = 0;
+  #pass: UploadPass | undefined;
   #hasEnded = false;
   #holdsResponse = false;
   #wait: PlannedWait | undefined;
@@ -122,8 +124,7 @@ export class Admission {
     if (!isForwarded) caller.requests++;
     this.countBytes(bodyBytes);
     const bytes = bodyBytes < UPLOAD_BYTES.min ? 0 : Math.min(bodyBytes, UPLOAD_BYTES.max);
-    const mustWait =
-      bytes > 0 && scheduler.isSharing && (this.#isFull() || caller.uploadBytes >= MAX_BURST_BYTES);
+    const mustWait = bytes > 0 && scheduler.isSharing && (this.#isFull() || !this.#hasRoom(bytes));
     this.ready = mustWait ? this.#afterUploads(bytes) : this.#enqueue(bytes);
     if (!isWatcher || this.ready === undefined) return;
     // Otherwise the memory limit would admit a whole burst before the first of its waits counts.
@@ -166,6 +167,7 @@ export class Admission {
   bodyReceived(): Promise<unknown> | undefined {
     const caller = this.caller;
     if (!this.#hasEnded) caller.receivedBytes += this.#uploadBytes - this.#receivedBytes;
+    if (!this.#hasEnded) this.#pass?.received();
     this.#receivedBytes = this.#uploadBytes;
     if (caller.receivedBytes >= MAX_UPLOAD_BYTES) caller.fullSinceMs ??= this.#shared.clock.monotonicMs();
     if (this.#hasEnded || (this.#uploadBytes === 0 && this.#shared.scheduler.current === caller))
@@ -193,6 +195,7 @@ export class Admission {
     if (this.#holdsResponse) caller.largeResponses--;
     if (this.#arrival.isWatcher && !this.#arrival.isForwarded) caller.watchers--;
     this.#wait?.release();
+    this.#pass?.release();
     if (this.#task !== undefined && (!this.#arrival.isWrite || this.#shared.scheduler.hasLastingBacklog()))
       this.#shared.scheduler.cancel(this.#task);
     if (this.#uploadBytes === 0) return;
@@ -205,6 +208,15 @@ export class Admission {
     return this.#shared.clock.monotonicMs() - (this.caller.fullSinceMs ?? Infinity) > OVERLOAD_MS;
   }
 
+  /** Without these limits, a burst would take the whole budget for bodies, and the rest of it would be refused. */
+  #hasRoom(bytes: number): boolean {
+    const { clock, uploads } = this.#shared;
+    return (
+      this.caller.uploadBytes < UPLOAD_PARTS.oneCaller * ledger.uploadBudgetBytes &&
+      (bytes <= LIGHT_CALLER_BODIES.smallBytes || uploads.isOpen(clock.monotonicMs()))
+    );
+  }
+
   #isLate(): boolean {
     return this.#shared.clock.monotonicMs() - this.#sinceMs > NOTABLE_WAIT_MS;
   }
@@ -213,6 +225,8 @@ export class Admission {
     this.#uploadBytes = uploadBytes;
     this.caller.uploadBytes += uploadBytes;
     const { bodyBytes = 0, isBodyPending } = this.#arrival;
+    if (uploadBytes > 0)
+      this.#pass = this.#shared.uploads.enter(uploadBytes, this.#shared.clock.monotonicMs());
     if (isBodyPending) return undefined;
     this.#task =
       bodyBytes > SMALL_BODY_BYTES
@@ -225,7 +239,7 @@ export class Admission {
     const caller = this.caller;
     let queued: Promise<boolean> | undefined;
     const tryStart = (): boolean => {
-      if (caller.uploadBytes >= (this.#isFull() ? MAX_UPLOAD_BYTES : MAX_BURST_BYTES)) return false;
+      if ((this.#isFull() && caller.uploadBytes >= MAX_UPLOAD_BYTES) || !this.#hasRoom(bytes)) return false;
       queued = this.#enqueue(bytes);
       return true;
     };

@@ -136,6 +136,20 @@ test("a burst of uploads waits at once, and another caller's passes it", async (
   expect(table.scheduler.queued.upload).toBe(100 - 33);
 });
 
+test('the uploads of many callers wait together, but not smaller bodies, and not long for slow senders', async () => {
+  const { admit, clock, table } = model();
+  const burst = Array.from({ length: 200 }, (_, i) => admit(`caller ${i}`, { bodyBytes: 2 ** 20 }));
+  const small = admit('other', { bodyBytes: 60_000 });
+  expect([table.scheduler.queued.upload, await small.ready]).toEqual([200 - 64, true]);
+  small.end();
+  for (const each of burst.slice(0, 60)) void each.bodyReceived();
+  clock.advance(6000);
+  expect(table.scheduler.queued.upload).toBe(200 - 68);
+  burst[0].end();
+  clock.advance(20);
+  expect(table.scheduler.queued.upload).toBe(200 - 69);
+});
+
 test("only a lasting excess of uploads waits, and the caller's renewals pass it", async () => {
   const { admit, call, clock, order, table } = model();
   const upload = () => admit('a', { bodyBytes: 500_000 });

@@ -7,6 +7,7 @@ import { WaitEnds } from '../load/wait-ends.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import { Admission, type Arrival, CallerState, type WaitKey } from './admission.ts';
 import { busiest } from './busiest.ts';
+import { UploadGate } from './upload-gate.ts';
 
 /** Stands for the token and the accessor of DNS clients. All of them share the real token, so deleting it is no remedy. */
 export const DNS_CALLER = '(DNS)';
@@ -26,6 +27,7 @@ export class CallerTable {
   readonly scheduler: Scheduler;
   readonly clock: Clock;
   readonly waitEnds = new WaitEnds();
+  readonly uploads = new UploadGate();
   readonly #onDelayed: (requests: number) => void;
   readonly #callers = new Map<string, CallerState>();
   /** Saves building a key for consecutive requests of one caller. */

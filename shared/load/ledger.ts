@@ -1,6 +1,13 @@
 /** Counts the memory of the connections, requests and responses on all listeners, which is taken before any token is checked. */
 
-import { HEAP_SHARES, LARGE_REQUEST_BYTES, LEVELS, LIGHT_CALLERS_PART, SHARES } from './limits.ts';
+import {
+  HEAP_SHARES,
+  LARGE_REQUEST_BYTES,
+  LEVELS,
+  LIGHT_CALLERS_PART,
+  MAX_UPLOAD_BUDGET_BYTES,
+  SHARES,
+} from './limits.ts';
 
 export const MEMORY_EXHAUSTED = 'Too much memory is in use for requests, try again later.';
 
@@ -11,7 +18,7 @@ const WAIT_BYTES = 4352;
 /** The same at a gateway without middleware, whose Hono context and promises end before the wait. */
 export const DETACHED_WAIT_BYTES = 2304;
 /** What a socket or an HTTP/2 stream buffers. Agents and gateways have a separate budget for the bodies that they read. */
-const MAX_UNREAD_BODY_BYTES = 64 * 1024;
+export const MAX_UNREAD_BODY_BYTES = 64 * 1024;
 /** A header once it is parsed. */
 const FIELD_BYTES = 32;
 /** A query parameter is parsed, and then copied into the arguments of a read. */
@@ -107,6 +114,11 @@ export class Ledger {
 
   get usedBytes(): number {
     return this.#usedBytes;
+  }
+
+  /** For the bodies of all unfinished requests. */
+  get uploadBudgetBytes(): number {
+    return Math.min(MAX_UPLOAD_BUDGET_BYTES, SHARES.upload * this.limitBytes);
   }
 
   /** Whether idle connections should make room. */

@@ -23,7 +23,16 @@ export const SHARES = {
   minResponse: 1 / 32,
   tlsBuffer: 1 / 16,
   http2Window: 1 / 16,
+  /** The request bodies that have been read. Their copies and garbage take about as much again. */
+  upload: 1 / 8,
+  /** The Raft log at which a snapshot begins. The log may double while that is written. */
+  raftLog: 1 / 16,
 };
+
+/** More bodies at once would not be written faster. */
+export const MAX_UPLOAD_BUDGET_BYTES = 128 * MIB;
+/** The parts of the budget for bodies at which further uploads wait. Only at its end are they refused. */
+export const UPLOAD_PARTS = { oneCaller: 1 / 4, allCallers: 1 / 2 };
 
 /** Levels of the total. What is needed least is refused first. */
 export const LEVELS = {
@@ -86,6 +95,7 @@ const ASCENDING = {
   'the shares of requests': [SHARES.watch, SHARES.lightWatch, SHARES.request],
   'the shares of responses': [SHARES.minResponse, SHARES.response],
   'the shares of what can wait': [SHARES.request + SHARES.response, ...Object.values(HEAP_SHARES)],
+  'the parts of uploads': [...Object.values(UPLOAD_PARTS), HEAVY_CALLER_BODIES.share],
   'the large sizes': [LARGE_REQUEST_BYTES, LARGE_RESPONSE_BYTES, SHARES.minResponse * MIN_MEMORY_LIMIT_BYTES],
   'the times': [
     SLICE_MS.accepting,

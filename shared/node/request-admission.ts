@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { realEnv } from '../env.ts';
 import { withDivision } from '../errors.ts';
-import { ledger, MEMORY_EXHAUSTED, requestBytes } from '../load/ledger.ts';
+import { ledger, MAX_UNREAD_BODY_BYTES, MEMORY_EXHAUSTED, requestBytes } from '../load/ledger.ts';
 import { MIN_MEMORY_LIMIT_BYTES } from '../load/limits.ts';
 import type { Logger } from '../log.ts';
 import { connectionOf } from './connection.ts';
@@ -129,6 +129,8 @@ export function admitting(serve: RequestListener): RequestListener {
       const end = connection.begin(charge);
       parsing.requests.set(response, end);
       response.once('close', () => parsing.requests.delete(response) && end());
+      // A request may wait unread, and node:http would buffer two more chunks for it. Reading the body resumes the socket.
+      if (bodyBytes > MAX_UNREAD_BODY_BYTES) socket.pause();
       return rejectsMissingHost(incoming, response) ? undefined : serve(incoming, response);
     }
     // Behind a blocking query, refused requests would pile up.

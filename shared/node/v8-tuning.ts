@@ -7,8 +7,9 @@
  */
 
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import type { Logger } from '../log.ts';
+import { heapLimit } from './memory-limit.ts';
 
 const SWITCH = 'PROCONSUL_V8_TUNING';
 const CONSEQUENCE = 'expect more memory use and longer pauses; see docs/internals/runtime.md#v8-tuning';
@@ -47,7 +48,8 @@ const FLAGS: Readonly<Record<string, readonly number[]>> = {
  * Node's built-in modules.
  */
 export function tuneV8(program: 'agent' | 'gateway'): void {
-  const heapBytes = getHeapStatistics().heap_size_limit;
+  // V8's own figure adds a young generation that it sizes by the machine, which hides a small configured heap.
+  const heapBytes = heapLimit();
   for (const flag of wantedFlags())
     if (flag === GROWTH_FLAG) limitYoungGeneration();
     else if (flag === OLD_GROWTH_FLAG && heapBytes < SMALL_HEAP_BYTES)

@@ -33,7 +33,7 @@ export function settingsPerProcess(settings: GatewaySettings, processes: number)
     dividedAmong: processes,
     maxConnections: share(settings.maxConnections),
     maxBlockingQueries: share(settings.maxBlockingQueries),
-    uploadBudgetBytes: share(settings.uploadBudgetBytes),
+    uploadBudgetBytes: settings.uploadBudgetBytes && share(settings.uploadBudgetBytes),
   };
 }
 

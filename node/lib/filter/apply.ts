@@ -128,13 +128,13 @@ class InvalidExpression extends Error {
 function filterOf(predicate: Predicate, evaluation: Evaluation): Filter {
   const hasPatterns = evaluation.patterns.size > 0;
   const step = (items: readonly unknown[], results: boolean[]): number => {
-    const endMs = performance.now() + PATTERN_STEP_MS;
+    const endMs = realEnv.clock.monotonicMs() + PATTERN_STEP_MS;
     let work = 0;
     while (results.length < items.length && work < WORK_PER_STEP) {
       evaluation.work = 0;
       results.push(predicate(items[results.length]));
       work += ITEM_WORK + evaluation.work;
-      if (hasPatterns && performance.now() > endMs) break;
+      if (hasPatterns && realEnv.clock.monotonicMs() > endMs) break;
     }
     return work;
   };

@@ -35,11 +35,16 @@ let pooledBytes = 0;
 
 /** @returns the command as it goes into the log: a version byte, then msgpack */
 export function encodeCommand(command: Command): Uint8Array {
-  const body = packr.pack(command);
+  const body = packr.packBriefly(command);
   const bytes = unusedBytes(body.length + 1);
   bytes[0] = COMMAND_VERSION;
   bytes.set(body, 1);
   return bytes;
+}
+
+/** The length of `encodeCommand`'s result. */
+export function encodedLength(command: Command): number {
+  return packr.packBriefly(command).length + 1;
 }
 
 function unusedBytes(length: number): Buffer {

@@ -12,7 +12,7 @@ import { aclLogout } from '../../rpc/endpoints.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
 import type { Guard } from '../access/guard.ts';
-import { type Command, encodeCommand, resultOf } from '../commands/commands.ts';
+import { type Command, encodeCommand, encodedLength, resultOf } from '../commands/commands.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
 import { type HomeRouter, ROUTED_BY_STATE } from '../home-routing.ts';
 import { type Leadership, notLeader } from '../leadership.ts';
@@ -290,5 +290,5 @@ export class WritePath {
 
 function isLarge({ name, args }: LeaderWrite): boolean {
   const command = { type: name, args };
-  return encodeCommand(command).length > LARGE_WRITE_BYTES;
+  return encodedLength(command) > LARGE_WRITE_BYTES;
 }
