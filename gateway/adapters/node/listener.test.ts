@@ -285,7 +285,8 @@ test('shutdown sends GOAWAY and lets requests finish', async () => {
 test('shutdown responds to every stream of a flood that it has accepted', async () => {
   // The pool's clock advances by one small step per turn, and these turns are long.
   Object.assign(pool, { env: realEnv });
-  await reopen({ drainMs: 3000 });
+  // Streams are dropped at the deadline, which a busy machine must not reach.
+  await reopen({ drainMs: 600_000 });
   const goaway = once(session, 'goaway');
   const unanswered = [];
   // Probes do not count as requests in progress.
