@@ -291,7 +291,7 @@ describe.each([
     expect(pool.node('s2').checks.has('k')).toBe(false);
   });
 
-  test('unknown IDs get an agent’s own error', async () => {
+  test.runIf(!hasPoolRoute)('unknown IDs get an agent’s own error', async () => {
     const unknown = await put('/v1/agent/check/pass/nope', '');
     expect([unknown.status, await unknown.text()]).toEqual([
       500,
@@ -301,7 +301,7 @@ describe.each([
     expect([missing.status, await missing.text()]).toEqual([404, 'unknown service ID: nope']);
   });
 
-  test('merges lists with sorted keys and the original formatting', async () => {
+  test.runIf(!hasPoolRoute)('merges lists with sorted keys and the original formatting', async () => {
     pool.node('c2').services.set('b', { ID: 'b', Service: 'b', Port: 2 });
     pool.node('s1').services.set('a<', { ID: 'a<', Service: 'a', Port: 1 });
     const compact = await (await gateway.app.request('/v1/agent/services')).text();

@@ -18,6 +18,7 @@ const AGENT = {
   status: 'alive',
   httpAddress: 'http://s1',
   isLeader: true,
+  version: '0.12.0',
 };
 const TARGETS = Object.values(OPERATIONS)
   .filter(({ method, path }) => method === 'GET' && path.startsWith('/v1/') && path !== POOL_PATH)
@@ -43,13 +44,6 @@ describe.each(['at once', 'while the agent works', 'during the response'])(
           // All requests with a token share its validation.
           if (request.target === '/v1/acl/token/self?stale')
             return resolve({ status: 401, headers: [], body: Buffer.from('ACL support disabled') });
-          // The lookup of an ID's agent is small, and runs to its end.
-          if (path.startsWith('/v1/agent/') && request.target.includes('/holders/'))
-            return resolve({
-              status: 200,
-              headers: [],
-              body: Buffer.from('{"Nodes":["s1"],"Services":["web"]}'),
-            });
           sent++;
           open.add(request);
           request.onStart?.((reason) => open.delete(request) && reject(reason));

@@ -170,8 +170,8 @@ test('close() completes blocking queries', async () => {
 
 test('without discovery, only the configured agents are used', async () => {
   const { app } = open({ GATEWAY_DISCOVERY: false });
-  await app.request('/v1/agent/service/register', { method: 'PUT', body: '{"Name":"web"}' });
-  expect(pool.nodes.map(({ services }) => services.has('web'))).toEqual([true, false]);
+  await app.request('/v1/agent/reload', { method: 'PUT' });
+  expect(pool.nodes.map(({ requests }) => requests.includes('PUT /v1/agent/reload'))).toEqual([true, false]);
 });
 
 test.each([

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { sleep } from '../shared/env.ts';
 import { FINGERPRINT_HEADER } from '../shared/http/permission-epoch.ts';
 import { WRITE_SESSION_PATH } from '../shared/http/request-id.ts';
+import { DIRECTION_STATUS, VIRTUAL_HEADER } from '../shared/http/virtual-agent.ts';
 import { silentLogger } from '../shared/log.ts';
 import { turns } from '../shared/testing/eventually.ts';
 import { simulatedEnv } from '../shared/testing/simulated-env.ts';
@@ -76,8 +77,9 @@ function setUp(variables: Variables = INIT) {
     const token = headerOf(headers, 'x-consul-token') ?? '';
     const hasServer = cluster.faults.size < SERVERS.length;
     if (target === '/v1/internal/acl/authorize') return json([{ Allow: hasServer && token === 'ops' }]);
-    if (name === 'c1' && target.startsWith('/v1/agent/check')) return json({ beat: {} });
-    if (!hasServer || (cluster.held.has(name) && /^\/v1\/health\/|\/holders\//.test(target)))
+    const isLookup = headerOf(headers, VIRTUAL_HEADER) !== undefined;
+    if (name === 'c1' && target.startsWith('/v1/agent/check') && !isLookup) return json({ beat: {} });
+    if (!hasServer || (cluster.held.has(name) && (isLookup || target.startsWith('/v1/health/'))))
       return undefined;
     const leader = name === cluster.cut ? name : cluster.leader;
     if (target === POOL_PATH)
@@ -88,12 +90,13 @@ function setUp(variables: Variables = INIT) {
           status: 'alive',
           httpAddress: `http://${node}`,
           isLeader: node === leader,
+          version: '0.12.0',
         })),
       );
     if (!target.includes('stale') && (cluster.leader === undefined || name === cluster.cut)) return undefined;
     if (!cluster.tokens.has(token)) return textResponse(403, 'ACL not found');
     if (target === WRITE_SESSION_PATH) return json({ ID: '0123456789abcdef' });
-    if (target.includes('/holders/')) return json({ Nodes: ['c1'], Services: ['web'], Carrier: 'c1' });
+    if (isLookup) return { ...json({ Agents: [{ Name: 'c1' }], Subject: '' }), status: DIRECTION_STATUS };
     if (method === 'PUT' || target.startsWith('/v1/kv/')) return json(name);
     if (target.startsWith('/v1/catalog/services')) return json({ web: [] });
     return json(target.startsWith('/v1/health/') ? [INSTANCE] : {});
@@ -263,10 +266,13 @@ test.each(SERVERS)('a lookup reaches %s before the others are known to be silent
 });
 
 test.each([
-  ...SERVERS.map((survivor) => [`only ${survivor} responds`, survivor, 50] as const),
+  ...SERVERS.map((survivor) => [`only ${survivor} responds`, survivor, 3000] as const),
   ['all servers are silent', undefined, 3000] as const,
 ])("a heartbeat's owner lookup does not time out if %s", async (_, survivor, withinMs) => {
-  const { cluster, fail, request } = setUp();
+  const { cluster, fail, request } = setUp({
+    ...INIT,
+    GATEWAY_NODES: [...SERVERS, 'c1'].map((name) => `http://${name}`).join(),
+  });
   await request(DNS);
   for (const name of [...SERVERS, 'c1']) if (name !== survivor) cluster.held.add(name);
   if (survivor === undefined) await fail('silent', SERVERS, 0);

@@ -3,7 +3,6 @@
 import { CallerTable } from '../shared/callers/caller-table.ts';
 import type { Timer } from '../shared/env.ts';
 import type { UiFiles } from '../shared/http/ui-bundle.ts';
-import type { Logger } from '../shared/log.ts';
 import { OPERATIONS } from '../shared/model/api/operations.ts';
 import { lacks } from '../shared/model/api/support.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
@@ -27,8 +26,7 @@ import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
 import { missingTokenCheck } from './routes/prometheus/missing-token.ts';
 import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/prometheus/selection.ts';
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
-import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
-import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
+import { createVirtualAgent, type VirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
 import { MemberReporter } from './telemetry/member-reports.ts';
@@ -70,8 +68,7 @@ export interface Services extends Omit<Runtime, 'name'>, Upstream, Layers {
   readonly callers: CallerTable | undefined;
   /** Undefined if nothing is limited. HTTP and DNS draw on the same limits. */
   readonly checkLimits: CheckLimits | undefined;
-  readonly sendTo: SendToAgent;
-  readonly virtualAgent: Dispatch;
+  readonly virtualAgent: VirtualAgent;
   readonly holds: Holds;
   readonly watch: Changes['open'];
   readonly prometheusTargets: PrometheusRoute;
@@ -109,11 +106,15 @@ export function createServices(runtime: Runtime): Services {
   const inFlight = createGauge(upstream);
   const reporter = new MemberReporter(live, upstream);
   const { reportEvent } = reporter;
-  const agents = {
-    sendTo: sendingTo(live),
-    virtualAgent: virtualAgentOf(upstream, layers, runtime.logger),
-  };
-  const holds = createHolds({ ...upstream, ...agents, reportEvent, heldElsewhere, logger: runtime.logger });
+  const { tokens, withFallback: dispatch } = layers;
+  const virtualAgent = createVirtualAgent({ ...upstream, live, dispatch, tokens, logger: runtime.logger });
+  const holds = createHolds({
+    ...upstream,
+    virtualAgent,
+    reportEvent,
+    heldElsewhere,
+    logger: runtime.logger,
+  });
   let reports: Timer | undefined;
   let faultWatch: OwnFaults | undefined;
   let isDraining = false;
@@ -144,7 +145,7 @@ export function createServices(runtime: Runtime): Services {
       clock,
       onRefused: (by) => upstream.counters.limited.add(by),
     }),
-    ...agents,
+    virtualAgent,
     holds,
     watch: changes.open,
     prometheusTargets: prometheusRoute((read, concurrency) =>
@@ -251,19 +252,5 @@ function changesOf(
     maxFeeds: MAX_WATCHED_TOPICS,
     maxBytes: upstream.settings.viewBytes,
     lingerMs,
-  });
-}
-
-function virtualAgentOf(
-  upstream: Upstream,
-  { live, tokens, withFallback }: Layers,
-  logger: Logger,
-): Dispatch {
-  return createVirtualAgent({
-    ...upstream,
-    live,
-    dispatch: withFallback,
-    logger,
-    tokens,
   });
 }

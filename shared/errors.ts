@@ -64,6 +64,13 @@ export const badRequest = (text: string): ConsulError => new ConsulError('bad-re
 /** A 404 error with `text` as its body. */
 export const notFound = (text = ''): ConsulError => new ConsulError('not-found', 404, text);
 
+/** An agent's error for a service or check that it lacks. */
+export function unknownId(what: 'service' | 'check', id: string): ConsulError {
+  return notFound(
+    `Unknown ${what} ID ${JSON.stringify(id)}. Ensure that the ${what} ID is passed, not the ${what} name.`,
+  );
+}
+
 /** A 500 error with `text` as its body. Consul uses this status for validation and state machine errors. */
 export const refused = (text: string): ConsulError => new ConsulError('refused', 500, text);
 

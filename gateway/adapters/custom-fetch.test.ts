@@ -9,6 +9,7 @@ const member = (node, host, more = {}) => ({
   role: 'client',
   status: 'alive',
   httpAddress: `http://${host}:8500`,
+  version: '0.12.0',
   ...more,
 });
 const LEADER = member('s1', '10.0.0.1', { role: 'server', isLeader: true, isSelf: true });
@@ -47,7 +48,7 @@ describe.each([
       member('gone', '10.0.0.3', { status: 'failed' }),
     ];
     const { app, hosts } = open(createGateway, members);
-    expect((await app.request('/v1/agent/services')).status).toBe(200);
+    expect((await app.request('/v1/agent/reload', { method: 'PUT' })).status).toBe(200);
     for (const name of ['local', 'gone'])
       expect((await app.request('/v1/agent/self', { headers: { 'X-Proconsul-Node': name } })).ok).toBe(false);
     expect(hosts()).toEqual(new Set(['10.0.0.1', '10.0.0.2']));

@@ -37,15 +37,18 @@ const REQUEST_ONLY = [
   'sec-fetch-site',
   // Only the gateway may set these.
   'x-proconsul-floating',
-  'x-proconsul-claim',
-  'x-proconsul-final',
-  'x-proconsul-placements-applied',
-  'x-proconsul-unique-checks',
+  'x-proconsul-virtual',
+  'x-proconsul-generation',
   'x-proconsul-cluster',
   'x-proconsul-relay',
   'x-proconsul-gateway',
   'x-proconsul-digest',
   'x-proconsul-client-address',
+  // Agents still accept these from gateways of 0.11.0.
+  'x-proconsul-claim',
+  'x-proconsul-final',
+  'x-proconsul-placements-applied',
+  'x-proconsul-unique-checks',
 ];
 
 const REQUEST_DROPPED: ReadonlySet<string> = new Set([...HOP_BY_HOP, ...REQUEST_ONLY]);

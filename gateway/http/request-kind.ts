@@ -34,8 +34,8 @@ export interface RequestKind {
   readonly isAgentCall: boolean;
   /** The gateway sends it on no caller's behalf. Without `GATEWAY_TOKEN`, an agent's default token applies to it. */
   readonly isOwn?: true;
-  /** It finds the agent for a call under `/v1/agent/`, whose token may reach any agent. */
-  readonly routesAgentCall?: true;
+  /** Agents below this protocol level would misread it. */
+  readonly minLevel?: number;
   /** From the operation table: what the request looks up, if it makes its client a consumer. */
   readonly subject: Subject | undefined;
   /** Whether the query string has `token`. */

@@ -2,6 +2,7 @@
 
 import type { Handler } from 'hono';
 import { BINDING_ERROR } from '../../shared/http/binding-errors.ts';
+import { UPGRADE_SERVERS, VIRTUAL_AGENT_LEVEL } from '../../shared/http/virtual-agent.ts';
 import {
   CERTIFICATE_ERROR_HEADER,
   DISCOVERY_HEADER,
@@ -16,7 +17,9 @@ import type { Route } from '../http/route.ts';
 import { hashed } from '../http/secrets.ts';
 import { renderMetrics } from '../telemetry/metrics.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import type { PoolNode } from '../upstream/node-pool.ts';
 import { TOKEN_REJECTED } from '../upstream/pool-poller.ts';
+import { VIRTUAL_AGENT_AUDIENCE } from './virtual-agent/to-leader.ts';
 
 /** Adds the metrics of the other processes behind the same port. @returns undefined if they are unknown */
 export type TotalMetrics = (own: readonly MetricFamily[]) => Promise<readonly MetricFamily[] | undefined>;
@@ -50,13 +53,23 @@ export function ready(services: Dependencies): Handler {
     await poller.refreshIfStale();
     const isReady = poller.hasLeader() && pool.usable(clock.monotonicMs()).length > 0;
     c.header(TIME_HEADER, String(Math.floor(clock.nowMs())));
-    if (isReady) return c.text('ready\n');
+    if (isReady) return isOutdated(services) ? c.text(`${UPGRADE_SERVERS}\n`, 503) : c.text('ready\n');
     c.header(CERTIFICATE_ERROR_HEADER, certificateError(services));
     const reason = poller.isTokenRejected()
       ? TOKEN_REJECTED
       : (poller.connectionLimitError() ?? bindingError(services));
     return c.text(`${reason ?? 'no leader is known'}\n`, 503);
   };
+}
+
+/** Whether the cluster is too old for the virtual agent. Client agents matter only if the gateway may use no other. */
+function isOutdated({ poller, pool }: Dependencies): boolean {
+  if (poller.backend().kind === 'consul') return false;
+  const isOldServer = ({ isAlive, level, role }: PoolNode) =>
+    isAlive && role === 'server' && level > 0 && level < VIRTUAL_AGENT_LEVEL;
+  const isBelow =
+    (poller.clusterLevel() ?? VIRTUAL_AGENT_LEVEL) < VIRTUAL_AGENT_LEVEL || pool.some(isOldServer);
+  return isBelow || !pool.some((node) => pool.isIn(VIRTUAL_AGENT_AUDIENCE, node));
 }
 
 /** Why the agents' latest polls failed. Empty if an agent responds. */

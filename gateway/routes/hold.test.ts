@@ -5,6 +5,7 @@ import { Hono } from 'hono';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { elapse } from '../../shared/client/testing/fake-server.ts';
 import { HeldRequests, KEEPALIVE_MS, MAX_AGE_MS } from '../../shared/http/held-requests.ts';
+import { VIRTUAL_HEADER } from '../../shared/http/virtual-agent.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../../shared/testing/request.ts';
 import { SimulatedClock, simulatedEnv } from '../../shared/testing/simulated-env.ts';
@@ -29,8 +30,8 @@ beforeEach(async () => {
   rechecks = [];
   respondToRecheck = (response) => response.end();
   pool.override = (_, { headers, method, url = '' }, response) => {
-    if (!url.startsWith(`${RECHECK}?`)) return false;
-    rechecks.push(`${method} ${url.slice(RECHECK.length)} ${headers['x-consul-token'] ?? ''}`.trimEnd());
+    if (!url.startsWith(`${RECHECK}?`) || VIRTUAL_HEADER in headers) return false;
+    rechecks.push(`${method} ${url.slice(RECHECK.length)} ${headers['x-consul-token'] ?? ''}`.replace(/ (anonymous)?$/, ''));
     respondToRecheck(response);
     return true;
   };

@@ -9,26 +9,16 @@ import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
 import type { Route } from '../http/route.ts';
-import { queryValue, splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
 import { asksForPassing, listPassing } from './passing-instances.ts';
 import { listServices } from './tagged-services.ts';
-import type { SendToAgent } from './virtual-agent/agents.ts';
-import { assignedNodeOf } from './virtual-agent/call.ts';
-import {
-  hastyCheckRefusal,
-  namedAgentUnreachable,
-  withSessionWarning,
-} from './virtual-agent/in-front-of-consul.ts';
-import { unknownAgent } from './virtual-agent/messages.ts';
-import { durationOf, sendTimed } from './virtual-agent/timed-maintenance.ts';
-import { FLOATING, NODE_HEADER, routingOf } from './virtual-agent/virtual-agent.ts';
+import { withSessionWarning } from './virtual-agent/consul/sessions.ts';
+import { NODE_HEADER, type VirtualAgent } from './virtual-agent/virtual-agent.ts';
 
 export interface AgentCallDependencies extends Upstream {
-  readonly virtualAgent: Dispatch;
-  readonly sendTo: SendToAgent;
+  readonly virtualAgent: VirtualAgent;
 }
 
 interface Dependencies extends AgentCallDependencies {
@@ -40,6 +30,9 @@ type ClientRequest = Pick<
   'method' | 'target' | 'kind' | 'headers' | 'clientAddress' | 'body' | 'gone'
 > &
   Partial<Pick<Exchange, 'admission'>>;
+
+/** Marks a session as owned by the cluster. Only gateways set it; clients' values are stripped. */
+const FLOATING = ['X-Proconsul-Floating', '1'];
 
 /** Clients allow for a shorter delay, and an unchanged target is cheaper to forward. */
 const LONG_QUEUE_MS = 1000;
@@ -64,7 +57,7 @@ export function proxy(services: Dependencies): Route {
     const exchange = exchangeOf(c);
     const request = withRemainingWait(toPoolRequest(exchange), exchange);
     const pending = request.kind.isAgentCall
-      ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
+      ? services.virtualAgent(request, headerOf(exchange.headers, NODE_HEADER))
       : callServers(services, request);
     const { subject, blocking } = request.kind;
     const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies);
@@ -97,7 +90,7 @@ export function agentCalls(services: AgentCallDependencies): Dispatch<Omit<Clien
   const toPoolRequest = poolRequests(services.settings.trustedProxies);
   return (request) => {
     const kind = kindOf(request.method, request.target);
-    return callAgent(services, toPoolRequest({ ...request, kind }), headerOf(request.headers, NODE_HEADER));
+    return services.virtualAgent(toPoolRequest({ ...request, kind }), headerOf(request.headers, NODE_HEADER));
   };
 }
 
@@ -150,39 +143,4 @@ function callServers({ cached, poller }: Dependencies, request: PoolRequest): Pr
   return pending.then((response) =>
     poller.backend().kind === 'consul' ? withSessionWarning(request, response) : response,
   );
-}
-
-function callAgent(
-  services: AgentCallDependencies,
-  request: PoolRequest,
-  name: string | undefined,
-): Promise<UpstreamResponse> {
-  const refusal = services.poller.backend().kind === 'consul' ? hastyCheckRefusal(request) : undefined;
-  if (refusal !== undefined) return Promise.resolve(refusal);
-  if (durationOf(request) === undefined) return routeAgentCall(services, request, name);
-  return sendTimed(services, request, (timed) => routeAgentCall(services, timed, name));
-}
-
-function routeAgentCall(
-  { virtualAgent, pool, poller, sendTo }: AgentCallDependencies,
-  request: PoolRequest,
-  name: string | undefined,
-): Promise<UpstreamResponse> {
-  if (name === undefined || assignedNodeOf(request) !== undefined) return virtualAgent(request);
-  const unreachable = poller.backend().kind === 'consul' ? namedAgentUnreachable(pool, name) : undefined;
-  if (unreachable !== undefined) return Promise.resolve(unreachable);
-  const node = pool.byName(name);
-  const { kind } = poller.backend();
-  const mayHaveLeft =
-    (kind === 'proconsul' || kind === 'hidden-pool') && !pool.excluded?.has(name.toLowerCase());
-  if ((node ? !node.isAlive : mayHaveLeft) && isPlainRemoval(request))
-    return virtualAgent({ ...request, headers: [...request.headers, NODE_HEADER, name] });
-  return node ? sendTo(node, request) : Promise.resolve(unknownAgent(pool, name));
-}
-
-/** Only the agent can compare `cas`. */
-function isPlainRemoval({ method, target }: PoolRequest): boolean {
-  const { path = '', query } = splitTarget(target);
-  const [routing] = routingOf(method, path);
-  return routing.startsWith('remove-') && queryValue(query, 'cas') === undefined;
 }

@@ -32,6 +32,8 @@ export interface FakeNode {
   /** Headers of the last request, lower case. */
   lastHeaders: IncomingMessage['headers'];
   isInMaintenance: boolean;
+  /** Responds like Consul 1.8. */
+  isConsul?: boolean;
 }
 
 const EMPTY_REPLY: FakeReply = { status: 200, text: '' };
@@ -117,7 +119,10 @@ function addCheck(node: FakeNode, id: string, serviceId: string): void {
 
 function updateTtl(node: FakeNode, verb: string, id: string, query: URLSearchParams): FakeReply {
   const check = node.checks.get(id);
-  if (check === undefined) return text(500, `CheckID "${id}" does not have associated TTL`);
+  if (check === undefined)
+    return node.isConsul
+      ? text(500, `CheckID "${id}" does not have associated TTL`)
+      : text(404, `Unknown check ID "${id}"`);
   check.Status = { 'check/pass': 'passing', 'check/warn': 'warning' }[verb] ?? 'critical';
   check.Output = query.get('note') ?? '';
   return EMPTY_REPLY;

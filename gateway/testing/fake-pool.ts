@@ -4,14 +4,17 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/http/request-id.ts';
+import { AGENT_HEADER, agentKey, DIRECTION_STATUS, VIRTUAL_HEADER } from '../../shared/http/virtual-agent.ts';
 import { MEMBER_REPORT_PATH } from '../../shared/model/member-report.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
+import { FIRST_RELEASE, SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import { LEADER_PROBE_TARGET } from '../upstream/leader-contact.ts';
 import { PROBE_TARGET } from '../upstream/outage.ts';
 import { PING } from '../upstream/transport.ts';
 import { type FakeNode, serveAgent } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';
+import { serveVirtualAgent } from './fake-leader.ts';
 
 /**
  * A per-process loopback address on Linux. On a shared address, another test process could reuse a killed
@@ -113,7 +116,7 @@ export class FakePool {
     if (request.method === PING.method && target === PING.target) return void response.end();
     if (target === '/v1/internal/proconsul/pool') return this.#servePool(response);
     const hasServer = this.nodes.some(({ role, state }) => role === 'server' && state === 'up');
-    if (!hasServer && node.role === 'client' && !LOCAL.test(target)) {
+    if (!hasServer && node.role === 'client' && (!LOCAL.test(target) || VIRTUAL_HEADER in request.headers)) {
       // A client agent holds forwarded requests until gossip reports the servers as failed.
       const isWaiting = this.nodes.some(({ role, status }) => role === 'server' && status === 'alive');
       if (!isWaiting) response.writeHead(500).end('No known Consul servers');
@@ -137,15 +140,15 @@ export class FakePool {
     }
     node.requests.push(`${request.method} ${target}`);
     node.lastHeaders = request.headers;
+    node.isConsul = !this.hasPoolRoute;
     if (this.override(node, request, response)) return;
     const body = await readAll(request);
     const url = new URL(target, 'http://fake');
     const path = decodeURIComponent(url.pathname);
-    const reply = (await this.#route(node, request.method ?? '', path, url.searchParams, body)) ?? {
-      status: 404,
-      text: '',
-    };
-    write(response, request, reply);
+    const call = [request.method ?? '', path, url.searchParams, body] as const;
+    const isVirtual = this.hasPoolRoute && VIRTUAL_HEADER in request.headers;
+    const reply = isVirtual ? serveVirtualAgent(this, ...call) : await this.#route(node, ...call);
+    write(response, request, reply ?? { status: 404, text: '' });
   }
 
   async #route(node: FakeNode, method: string, path: string, query: URLSearchParams, body: string) {
@@ -153,10 +156,11 @@ export class FakePool {
     if (path === '/v1/catalog/datacenters') return { status: 200, text: '["dc1"]' };
     if (path === '/v1/status/leader') {
       const leads = this.cluster.leader !== undefined;
-      return { status: 200, text: JSON.stringify(leads ? '127.0.0.1:8300' : '') };
+      const identity = query.has('identify') && {
+        [AGENT_HEADER]: `${agentKey(node.name)} ${SUPPORTED_LEVEL}`,
+      };
+      return { status: 200, text: JSON.stringify(leads ? '127.0.0.1:8300' : ''), headers: { ...identity } };
     }
-    const [, kind, id = ''] = /^\/v1\/internal\/proconsul\/holders\/(service|check)\/(.+)$/.exec(path) ?? [];
-    if (kind !== undefined && this.hasPoolRoute) return this.#serveHolders(kind, id);
     return this.#serveCatalog(path, body) ?? this.cluster.serve(node.name, method, path, query, body);
   }
 
@@ -167,16 +171,6 @@ export class FakePool {
     this.node(order.Node).services.delete(order.ServiceID ?? '');
     this.node(order.Node).checks.delete(order.CheckID ?? '');
     return { status: 200, text: 'true' };
-  }
-
-  #serveHolders(kind: string, id: string): FakeReply {
-    const assignedNode = this.placements.get(kind === 'service' ? id : id.replace(/^service:/, '')) ?? null;
-    const holders = this.nodes.filter(
-      ({ name, services, checks }) =>
-        name === assignedNode || (kind === 'service' ? services : checks).has(id),
-    );
-    const text = JSON.stringify({ Nodes: holders.map(({ name }) => name), Carrier: assignedNode });
-    return { status: 200, text, headers: { 'X-Consul-Index': '7' } };
   }
 
   #serveToken({ headers }: IncomingMessage, response: ServerResponse): void {
@@ -196,6 +190,7 @@ export class FakePool {
       role,
       status,
       httpAddress: url,
+      version: FIRST_RELEASE[SUPPORTED_LEVEL],
       isLeader: this.cluster.leader === name,
     }));
     response.writeHead(200, { 'Content-Type': 'application/json' }).end(JSON.stringify(listing));
@@ -204,7 +199,10 @@ export class FakePool {
 
 function write(response: ServerResponse, request: IncomingMessage, reply: FakeReply): void {
   const isJson = reply.status === 200 && reply.text !== '';
-  const isGzip = reply.text !== '' && (request.headers['accept-encoding'] ?? '').includes('gzip');
+  const isGzip =
+    reply.text !== '' &&
+    reply.status !== DIRECTION_STATUS &&
+    (request.headers['accept-encoding'] ?? '').includes('gzip');
   response.writeHead(reply.status, {
     Vary: 'Accept-Encoding',
     'Content-Type': isJson ? 'application/json' : 'text/plain; charset=utf-8',

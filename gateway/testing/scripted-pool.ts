@@ -4,6 +4,7 @@ import { sleep } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { turns } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { FIRST_RELEASE, SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import { createApp } from '../app.ts';
 import { createMemoryState } from '../cache/store.ts';
 import { textResponse } from '../http/message.ts';
@@ -33,6 +34,7 @@ export function scriptedPool({ isLongRunning, delaysMs, variables, maxConcurrenc
       httpAddress: `http://${node}`,
       isLeader: i === 0,
       isSelf: node === self,
+      version: FIRST_RELEASE[SUPPORTED_LEVEL],
     }));
   const transport: Transport = {
     ...(maxConcurrency !== undefined && { maxConcurrency }),

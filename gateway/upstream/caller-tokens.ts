@@ -13,19 +13,21 @@ import {
   withoutHeaders,
 } from '../http/message.ts';
 import type { Attempt, Upstream } from './attempt.ts';
+import { ANY_AGENT, type Audience } from './node-pool.ts';
 import type { Layer, PoolRequest } from './request.ts';
 
 /** Reading one's own token fails without one, and would succeed with the anonymous token. */
 const UNKNOWN_TOKEN = '00000000-0000-0000-0000-000000000000';
+const TRUSTED_AGENTS: Audience = { isConfidential: true, minLevel: 0 };
 const TOKEN_HEADER: ReadonlySet<string> = new Set(['x-consul-token']);
 
-/** Whether only servers and configured agents may receive the request. Logins have their credentials in the body. */
-export function isConfidential(request: PoolRequest): boolean {
-  const { isAgentCall, isOwn, isRead, routesAgentCall } = request.kind;
-  if (isAgentCall || isOwn || routesAgentCall) return false;
-  return (
-    hasToken(request) || (!isRead && request.target.startsWith('/v1/acl/')) || tokenInBody(request) !== ''
-  );
+/** Which agents may receive a request that names none. Logins and registrations can have a credential in their body. */
+export function audienceOf(request: PoolRequest): Audience {
+  const { isOwn, isRead, minLevel } = request.kind;
+  if (minLevel !== undefined) return { isConfidential: true, minLevel };
+  const isSecret =
+    hasToken(request) || (!isRead && request.target.startsWith('/v1/acl/')) || tokenInBody(request) !== '';
+  return isSecret && !isOwn ? TRUSTED_AGENTS : ANY_AGENT;
 }
 
 /**
@@ -44,8 +46,8 @@ export function explicitAnonymous(
   return (next) => (request) => {
     const { headers, kind, node, target } = request;
     if (kind.isOwn || tokenOf(target, headers) !== '') return next(request);
-    // Consul and 0.10.0 would store the token with a service, and fail to sync it once ACLs are enabled.
-    if (node.level < 10 && isOpenCluster()) return next(request);
+    // Consul would store the token with a service, and fail to sync it once ACLs are enabled.
+    if (node.level === 0 && isOpenCluster()) return next(request);
     const token = kind.operation === OPERATIONS.aclTokenSelf ? UNKNOWN_TOKEN : tokenInBody(request);
     return next({ ...request, headers: token === '' ? asAnonymous(headers) : withToken(headers, token) });
   };

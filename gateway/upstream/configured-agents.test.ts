@@ -9,7 +9,7 @@ describe.each([
   async function setUp() {
     const delaysMs = { s1: 1, s2: 1, gone: Number.POSITIVE_INFINITY };
     const gateway = scriptedPool({ isLongRunning, delaysMs, variables: { GATEWAY_DISCOVERY: 'false' } });
-    const request = (path) => gateway.settled(gateway.app.request(path));
+    const request = (path, init) => gateway.settled(gateway.app.request(path, init));
     await gateway.settled(gateway.poller.refresh());
     /** Reads twice a second. Returns the agents that were asked, and the longest wait. */
     const read = async (seconds) => {
@@ -25,7 +25,7 @@ describe.each([
       return { asked: [...new Set(reads.map(({ name }) => name))].sort(), longestMs };
     };
     const missing = async () =>
-      (await request('/v1/agent/services')).headers.get('X-Proconsul-Missing-Agents');
+      (await request('/v1/agent/reload', { method: 'PUT' })).headers.get('X-Proconsul-Missing-Agents');
     return { ...gateway, delaysMs, missing, read };
   }
 
@@ -36,7 +36,7 @@ describe.each([
     expect(asked).toEqual(['s1', 's2']);
   });
 
-  test('names it in a merged list, also once it is ejected', async () => {
+  test('names it in the response to a command, also once it is ejected', async () => {
     const { clock, missing, pool } = await setUp();
     expect(await missing()).toMatch(/^(http:\/\/gone|\*)$/);
     pool.note(pool.byUrl('http://gone'), 'broken', clock.monotonicMs());

@@ -48,7 +48,6 @@ export function restrictToConfigured(
       listing.agents.flatMap(({ isAlive, name }) => (isAlive ? name.toLowerCase() : [])),
     );
     for (const { name } of agents) excluded.delete(name.toLowerCase());
-    // The servers report owners by name. Without names, each agent has to be asked, as in front of Consul.
     return { ...listing, agents, excluded, isPlain: agents.every(({ name }) => name === '') };
   };
 }

@@ -6,7 +6,7 @@
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { discard, type UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
-import { isConfidential } from './caller-tokens.ts';
+import { audienceOf } from './caller-tokens.ts';
 import { LEADER_PROBE_TARGET } from './leader-contact.ts';
 import { isCutOff, isUsable, type PoolNode } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
@@ -34,7 +34,7 @@ export function hedging(upstream: HedgeContext): Layer<Attempt> {
     // A client agent may forward to the same silent server, so only the servers are independent of each other.
     const candidates =
       tried.size === 1
-        ? [pool.pick(request.kind.prefer, tried, nowMs, Number.POSITIVE_INFINITY, isConfidential(request))]
+        ? [pool.pick(request.kind.prefer, tried, nowMs, Number.POSITIVE_INFINITY, audienceOf(request))]
         : pool.nodes().filter((node) => node.role === 'server' && !tried.has(node));
     return candidates
       .filter((node): node is PoolNode => node !== undefined && isUsable(node, nowMs))

@@ -11,7 +11,7 @@ import { discard, headerOf, jsonOf, type UpstreamResponse } from '../http/messag
 import { partOf } from '../http/scope.ts';
 import { queryValue, splitTarget } from '../http/target.ts';
 import type { Attempt, Upstream } from './attempt.ts';
-import { isConfidential } from './caller-tokens.ts';
+import { audienceOf } from './caller-tokens.ts';
 import {
   abandonRequests,
   CUT_OFF_MS,
@@ -132,7 +132,7 @@ export function rereadAtLeader({ pool, poller, isLongRunning, clock }: Upstream)
         new Set([request.node]),
         nowMs,
         Number.POSITIVE_INFINITY,
-        isConfidential(request),
+        audienceOf(request),
       );
       if (leader === undefined || isCutOff(leader, nowMs)) return first;
       const pending = reread(request, leader);

@@ -22,7 +22,8 @@ export interface PoolNode {
   role: 'server' | 'client';
   /** See `ListedAgent`. */
   address: string;
-  runsScripts: boolean;
+  /** See `ListedAgent`. It outlasts a failed poll. */
+  key: string;
   isLeader: boolean;
   /** Gossip status. False for seeds that are missing from the listing. */
   isAlive: boolean;
@@ -63,6 +64,15 @@ export interface PoolNode {
  */
 export type AbandonReason = 'unresponsive' | 'new leader' | 'missed poll' | 'cut off';
 
+/** The agents that may receive a request. */
+export interface Audience {
+  /** Excludes client agents that are not configured, even as the last resort. */
+  readonly isConfidential: boolean;
+  readonly minLevel: number;
+}
+
+export const ANY_AGENT: Audience = { isConfidential: false, minLevel: 0 };
+
 /** Per-agent limit on in-flight requests, excluding blocking queries. */
 export const MAX_REQUESTS_PER_AGENT = 4096;
 /** A cut-off agent is used again after this long without new evidence, which Workers do not collect in the background. */
@@ -79,6 +89,8 @@ export class NodePool {
   /** The agents that a seed reaches at another address than they advertise: their names, by advertised URL. */
   aliases: ReadonlyMap<string, string> = new Map();
   readonly #nodes = new Map<string, PoolNode>();
+  /** Undefined after a change of `#nodes` or of a name. */
+  #byName: ReadonlyMap<string, readonly PoolNode[]> | undefined;
   readonly #dropped = new Set<string>();
   readonly #seeds: readonly string[];
   readonly #random: Random;
@@ -96,6 +108,7 @@ export class NodePool {
    * @returns the removed URLs
    */
   apply(listing: readonly ListedAgent[], nowMs: number, isComplete = true): string[] {
+    this.#byName = undefined;
     const usable = listing.filter(({ url }) => url !== '' && !this.#dropped.has(url));
     const listed = new Map(usable.map((agent) => [agent.url, agent]));
     for (const [url, agent] of listed) this.#update(url, agent, nowMs);
@@ -115,6 +128,7 @@ export class NodePool {
 
   /** Treats a seed as unlisted, rather than as down, until it is readmitted. The last agent stays in the pool, as dead. */
   drop(url: string): void {
+    this.#byName = undefined;
     this.#dropped.add(url);
     const node = this.#nodes.get(url);
     if (node !== undefined) markDead(node);
@@ -122,6 +136,7 @@ export class NodePool {
   }
 
   readmit(url: string): void {
+    this.#byName = undefined;
     this.#dropped.delete(url);
     for (const dropped of this.#dropped) this.#nodes.delete(dropped);
     this.#nodes.set(url, { ...newNode(url), isAlive: false });
@@ -135,10 +150,8 @@ export class NodePool {
     return [...this.#nodes.values()];
   }
 
-  /** The lowest protocol level of a listed agent. Undefined if the pool has only seeds. */
-  lowestLevel(): number | undefined {
-    const levels = this.nodes().flatMap(({ level, name }) => (name === '' ? [] : level));
-    return levels.length === 0 ? undefined : Math.min(...levels);
+  some(isWanted: (node: PoolNode) => boolean): boolean {
+    return this.#nodes.values().some(isWanted);
   }
 
   isAlive(url: string): boolean {
@@ -147,7 +160,8 @@ export class NodePool {
 
   byName(name: string): PoolNode | undefined {
     const lower = name.toLowerCase();
-    const named = this.nodes().filter((node) => node.name.toLowerCase() === lower);
+    this.#byName ??= Map.groupBy(this.#nodes.values(), (node) => node.name.toLowerCase());
+    const named = this.#byName.get(lower) ?? [];
     return named.find(({ isAlive }) => isAlive) ?? named[0];
   }
 
@@ -222,7 +236,6 @@ export class NodePool {
    * resort, because health information may be wrong.
    *
    * @param maxBlockingQueries the per-agent limit without multiplexing; Infinity for a non-blocking request
-   * @param isConfidential excludes client agents that are not configured, even as the last resort
    * @returns undefined when every eligible agent was tried
    */
   pick(
@@ -230,21 +243,21 @@ export class NodePool {
     tried: ReadonlySet<PoolNode>,
     nowMs: number,
     maxBlockingQueries: number,
-    isConfidential = false,
+    audience = ANY_AGENT,
   ): PoolNode | undefined {
     if (prefer.kind === 'only') {
       const node = this.#nodes.get(prefer.url);
       return node === undefined || tried.has(node) ? undefined : node;
     }
     const leader = prefer.kind === 'leader' ? this.leader(nowMs) : undefined;
-    if (leader?.circuit.state === 'closed' && !tried.has(leader) && !isFull(leader, maxBlockingQueries))
-      return leader;
+    const isLeaderReady = leader?.circuit.state === 'closed' && leader.level >= audience.minLevel;
+    if (isLeaderReady && !tried.has(leader) && !isFull(leader, maxBlockingQueries)) return leader;
     const open: PoolNode[] = [];
     const cutOff: PoolNode[] = [];
     const unhealthy: PoolNode[] = [];
     let isAnyCutOff = false;
     for (const node of this.#nodes.values()) {
-      if (isConfidential && node.role !== 'server' && !this.#isConfigured(node)) continue;
+      if (!this.isIn(audience, node)) continue;
       const isAvoided = isCutOff(node, nowMs) && isMovable(prefer);
       isAnyCutOff ||= isAvoided;
       if (tried.has(node) || isFull(node, maxBlockingQueries)) continue;
@@ -263,8 +276,11 @@ export class NodePool {
     )[0];
   }
 
-  #isConfigured({ name, url }: PoolNode): boolean {
-    return this.#seeds.includes(url) || this.aliases.get(url) === name;
+  isIn({ isConfidential, minLevel }: Audience, { level, name, role, url }: PoolNode): boolean {
+    if (level < minLevel) return false;
+    return (
+      !isConfidential || role === 'server' || this.#seeds.includes(url) || this.aliases.get(url) === name
+    );
   }
 
   #choose(prefer: Exclude<Preference, { kind: 'only' }>, open: readonly PoolNode[], nowMs: number) {
@@ -301,10 +317,10 @@ export class NodePool {
     node.name = agent.name;
     node.role = agent.role;
     node.address = agent.address ?? '';
-    node.runsScripts = agent.runsScripts === true;
+    node.key = agent.key ?? node.key;
     // Services that it took would not reach the catalog.
     node.isDraining = agent.isDraining === true || agent.isCutOff === true;
-    node.level = agent.level ?? 0;
+    node.level = agent.level ?? (agent.isAlive ? 0 : node.level);
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
     node.isAlive = agent.isAlive;
@@ -330,11 +346,6 @@ export function isMovable(prefer: Preference): boolean {
  */
 export function canOwn(node: PoolNode, nowMs: number): boolean {
   return isUsable(node, nowMs) || (node.isAlive && node.circuit.state === 'half-open');
-}
-
-/** Whether the agent is known to relay heartbeats and to honour `CLAIM_HEADER`, unlike Consul. */
-export function hostsFloating({ level }: PoolNode): boolean {
-  return level > 0;
 }
 
 function isFull(
@@ -380,7 +391,7 @@ function newNode(url: string): PoolNode {
     name: '',
     role: 'server',
     address: '',
-    runsScripts: false,
+    key: '',
     isLeader: false,
     isAlive: true,
     deaths: 0,

@@ -7,7 +7,7 @@ import {
   type ClusterReport,
   parseReport,
 } from '../../shared/cluster-identity.ts';
-import { SHARED_CHECK_HEADER } from '../../shared/model/ambiguous-writes.ts';
+import { AGENT_HEADER, SHARED_CHECK_HEADER, VIRTUAL_AGENT_LEVEL } from '../../shared/http/virtual-agent.ts';
 import { type Backend, backendOfPool, POOL_PATH } from '../../shared/model/api/support.ts';
 import { levelOfRelease } from '../../shared/wire/protocol-level.ts';
 import {
@@ -34,8 +34,8 @@ export interface ListedAgent {
   readonly level?: number;
   /** The address that it advertises; '' if it is not known. */
   readonly address?: string;
-  /** It runs script and Docker checks that are registered through the API. */
-  readonly runsScripts?: boolean;
+  /** Its `agentKey`, if the gateway's token may not list the agents. */
+  readonly key?: string;
   /** A Consul client that responds, but cannot name the leader. */
   readonly isCutOff?: boolean;
   /** The ID of its cluster. */
@@ -67,6 +67,8 @@ export interface PoolListing {
   readonly ancestors?: readonly string[] | undefined;
   /** See `SHARED_CHECK_HEADER`. */
   readonly sharedCheckIndex?: string | undefined;
+  /** The cluster's protocol level. Agents of 0.11.0 report none. */
+  readonly level?: number | undefined;
   /** The name and node ID of the agent that sent the listing. */
   readonly selfName?: string | undefined;
   readonly selfId?: string | undefined;
@@ -115,11 +117,12 @@ export async function listPool(
     backend,
     cluster,
     sharedCheckIndex,
+    level: identityOf(response)?.clusterLevel,
     ...(Array.isArray(reported) && { ancestors: reported.map(String) }),
   };
   // An agent always lists itself, so an empty listing was filtered by ACLs.
   if (listing?.agents.length === 0)
-    return { ...(await listConfigured(seeds, get, width)), isHidden: true, ...sender };
+    return { ...(await listConfigured(seeds, get, width, '?identify')), isHidden: true, ...sender };
   return listing && { ...listing, ...sender, commonHeaders: commonHeadersOf(response) };
 }
 
@@ -144,7 +147,6 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
       ...(typeof entry.orphans === 'string' && { orphans: entry.orphans }),
       ...(entry.isDraining === true && { isDraining: true }),
       ...(typeof entry.address === 'string' && { address: entry.address }),
-      ...(entry.runsScripts === true && { runsScripts: true }),
       level: levelOfRelease(String(entry.version ?? '')),
     };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
@@ -163,19 +165,29 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
 }
 
 /** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */
-async function listConfigured(seeds: readonly string[], get: Get, width: number): Promise<PoolListing> {
+async function listConfigured(
+  seeds: readonly string[],
+  get: Get,
+  width: number,
+  query = '',
+): Promise<PoolListing> {
   let commonHeaders: HeaderList | undefined;
   // Each agent takes two requests.
   const described = await inParallel(seeds, Math.ceil(width / 2), async (url) => {
     try {
-      const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
+      const [self, leader] = await Promise.all([
+        get(url, '/v1/agent/self'),
+        get(url, `/v1/status/leader${query}`),
+      ]);
       commonHeaders ??= commonHeadersOf(leader);
       const config = fieldOf(jsonOf(self), 'Config');
       // Without permission for agent/self the name stays unknown; requests still work.
       const name = fieldOf(config, 'NodeName') ?? '';
       const role = config === undefined || fieldOf(config, 'Server') === true ? 'server' : 'client';
       const leaderHost = String(jsonOf(leader) ?? '').replace(/:\d+$/, '');
-      return { name: String(name), role, url, isAlive: true, leaderHost } as const;
+      const key = identityOf(leader)?.key;
+      const traits = key === undefined ? {} : { key, level: VIRTUAL_AGENT_LEVEL };
+      return { name: String(name), role, url, isAlive: true, leaderHost, ...traits } as const;
     } catch (error) {
       if (!(error instanceof UpstreamError)) throw error;
       return { name: '', role: 'server', url, isAlive: false, leaderHost: '' } as const;
@@ -195,6 +207,11 @@ async function listConfigured(seeds: readonly string[], get: Get, width: number)
     source: 'configured-agents',
     commonHeaders,
   };
+}
+
+function identityOf({ headers }: UpstreamResponse): { key: string; clusterLevel: number } | undefined {
+  const [key, level] = headerOf(headers, AGENT_HEADER)?.split(' ') ?? [];
+  return key === undefined ? undefined : { key, clusterLevel: Number(level) };
 }
 
 export function commonHeadersOf({ headers }: UpstreamResponse): HeaderList {

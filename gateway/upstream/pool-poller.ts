@@ -56,7 +56,9 @@ export interface PoolPoller extends OutageState, Pick<OutageDetector, 'isReporte
   /** The error text if the last poll found no leader, and an agent refused it at its connection limit. */
   connectionLimitError(): string | undefined;
   backend(): PoolBackend;
-  /** The monotonic time at which the leader last reported that a check ID has come to several agents. */
+  /** The cluster's protocol level, if the sender of the last listing has reported it. */
+  clusterLevel(): number | undefined;
+  /** The monotonic time at which the leader last reported that heartbeats may be going to the wrong agent. */
   sharedCheckMs(): number;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
   named(headers: HeaderList): HeaderList;
@@ -95,7 +97,7 @@ const MIN_SPACING_MS = 20;
 const NOT_A_POLL = [LOOKUP_HEADER, IGNORED];
 
 const HIDDEN =
-  'the gateway lacks permission to list the pool, so heartbeats cannot reach services outside GATEWAY_NODES: set GATEWAY_TOKEN to a token with node_prefix "" read';
+  'the gateway lacks permission to list the pool, so it cannot reach the services of agents outside GATEWAY_NODES: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
 export const TOKEN_REJECTED = "the agents that respond reject this gateway's token (GATEWAY_TOKEN)";
 
@@ -368,6 +370,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     backend: () => backend,
+    clusterLevel: () => latest?.level,
     sharedCheckMs: () => sharedCheckMs,
     named: (headers) => presence?.named(headers) ?? headers,
     start: () => {

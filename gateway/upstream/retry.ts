@@ -9,7 +9,7 @@ import { MEMORY_EXHAUSTED } from '../../shared/load/ledger.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import type { RequestKind } from '../http/request-kind.ts';
 import { type Attempt, isBlockingQuery, isDisconnection, type Upstream } from './attempt.ts';
-import { isConfidential } from './caller-tokens.ts';
+import { audienceOf } from './caller-tokens.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { Resumptions } from './resumptions.ts';
@@ -76,13 +76,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       : Number.POSITIVE_INFINITY;
     // Workers cannot probe a follower while it holds a query, so they would not notice its losing the leader.
     const needsLeader = !upstream.isLongRunning && prefer.kind === 'server';
-    return pool.pick(
-      needsLeader ? LEADER : prefer,
-      tried,
-      nowMs,
-      maxBlockingQueries,
-      isConfidential(request),
-    );
+    return pool.pick(needsLeader ? LEADER : prefer, tried, nowMs, maxBlockingQueries, audienceOf(request));
   };
 
   /** Whether the agent can serve the request now, instead of holding it until an election ends. */

@@ -5,6 +5,7 @@ import { ConsulError, messageOf, refused } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { BUILD_DATE, CONSUL_API_VERSION } from '../../shared/model/agent.ts';
+import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipMember, GossipPool } from '../gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../http/agent-api.ts';
@@ -16,8 +17,10 @@ import {
   CLUSTER_TAG,
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
+  isServerMember,
   LOST_LINES_TAG,
   META_KEYS_TAG,
+  memberLevel,
   ORPHANS_TAG,
   REJECTED_TOKEN_TAG,
   SCRIPTS_TAG,
@@ -33,6 +36,7 @@ import { hostFacts } from './host/host-facts.ts';
 import { keyringOperation } from './keyring.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
 import type { Pools } from './pools.ts';
+import { previousRelease } from './previous-release/gateways.ts';
 import type { LocalAgent } from './registrar/types.ts';
 import { buildStats, debugConfig, runtimeStats, type Stats, toApiMember } from './self.ts';
 import { processMetricsText } from './telemetry/process-metrics.ts';
@@ -96,6 +100,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       return pools.wan === undefined ? null : pools.wan.members().map(toApiMember);
     },
     cluster: pools.cluster,
+    clusterLevel: () => core.clusterLevel?.() ?? serversLevel(pools.lan.members()),
     sharedCheckIndex: () => core.sharedCheckIndex?.(),
     reclaimOrphans: (token) => local.reclaimOrphans(token),
     async pool() {
@@ -129,8 +134,18 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     checks: () => local.checks(),
     isFloating: (serviceId) => local.isFloating(serviceId),
     ownDefinition: (serviceId) => local.ownDefinition(serviceId),
-    placementIndexes: () => local.placements.indexes(),
-    catchUpPlacements: (index) => local.placements.catchUp(index),
+    previousRelease: previousRelease({
+      ...local.previousRelease,
+      local,
+      backend: core.backend,
+      env,
+      datacenter: config.datacenter,
+      address: () => pools.lan.localMember().address,
+      members: () => pools.lan.members(),
+    }),
+    placementChanged: (change) => local.placementChanged(change),
+    awaitPlacement: (...wanted) => local.awaitPlacement(...wanted),
+    awaitSync: (checkId) => local.awaitSync(checkId),
     onServiceChange: (serviceId, changed) => local.onServiceChange(serviceId, changed),
     registerService: (caller, definition, options) =>
       local.registerService(caller, definition, { source: 'api', ...options }),
@@ -168,6 +183,12 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       parts.metrics.isPrometheusOn ? prometheusText(parts.metrics) + processMetricsText() : undefined,
     host: () => hostFacts(config.dataDir, env.clock),
   };
+}
+
+/** Without a server, nothing speaks against this agent's own level. */
+function serversLevel(members: readonly GossipMember[]): number {
+  const servers = members.filter((member) => isServerMember(member) && member.status === 'alive');
+  return Math.min(SUPPORTED_LEVEL, ...servers.map(memberLevel));
 }
 
 /** The leader's RPC address, or '' if there is no leader or no reachable server. */

@@ -16,8 +16,6 @@ import { secureNetwork } from '../rpc/secure-network.ts';
 import {
   DRAIN_TAG,
   ISOLATED_TAG,
-  isServerMember,
-  META_KEYS_TAG,
   ORPHANS_TAG,
   SYNC_REFUSED_TAG,
   SYNC_STALLED_TAG,
@@ -385,8 +383,6 @@ export function createLocal(
     defaultToken: () => tokens.default,
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
-    serversAllowMetaKeys: () =>
-      pools.lan.members().some((member) => isServerMember(member) && META_KEYS_TAG in member.tags),
     createProbe: options.createProbe,
     createConnection: options.createConnection,
     manifest: options.manifest,

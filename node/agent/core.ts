@@ -46,8 +46,9 @@ export interface Core {
   readonly callerTable: CallerTable;
   /** The role-specific sections of `info`. */
   stats(): Stats;
-  /** Only on a server, like `sharedCheckIndex`. */
+  /** Only on a server, like the next two. */
   backups?(): BackupReport | undefined;
+  clusterLevel?(): number;
   sharedCheckIndex?(): number | undefined;
   /** Applies a server's reloaded storage quota and request limits, or a client's RPC rate limit. */
   reloadLimits(config: Config): void;
@@ -138,6 +139,7 @@ export async function createServerCore(
     hasLeft: () => server.hasLeft(),
     stop: () => server.stop(),
     backups: () => server.backups(),
+    clusterLevel: () => server.clusterLevel(),
     sharedCheckIndex: () => server.sharedCheckIndex(),
     stats: () => ({ ...server.stats(), serf_wan: pools.wan?.stats() ?? {} }),
     reloadLimits(next) {

@@ -1,10 +1,10 @@
 /** The agent interface that the HTTP routes depend on. Tests use a fake. */
 
-import type { PlacementIndexes } from '../../shared/http/placement-headers.ts';
 import type { LogLevel, LogRecord } from '../../shared/log.ts';
 import type { AgentSelf, Member } from '../../shared/model/agent.ts';
 import type { CheckStatus, HealthCheck, Service } from '../../shared/model/catalog.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
+import type { ItemKind } from '../../shared/model/final-removals.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { ServiceUpdate } from '../../shared/model/service-patch.ts';
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
@@ -15,6 +15,8 @@ import type { GatewayReport, HeartbeatSource, HoldEvent } from '../rpc/floating-
 import type { OwnCluster } from '../rpc/identity/own-cluster.ts';
 import type { PoolMember } from '../rpc/server-members.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
+import type { InstanceChange, OwnChange } from '../rpc/virtual-agent-messages.ts';
+import type { Reply } from './reply.ts';
 
 /** One agent of the pool as the gateway sees it. */
 export interface PoolAgent {
@@ -77,25 +79,16 @@ export interface AgentApi extends LocalOperations {
   /** @returns the changed keys that need a restart */
   reload(): Promise<readonly string[]>;
 
-  placementIndexes(): PlacementIndexes;
-  /** Makes one bounded attempt to apply the placements up to the index. Never rejects. */
-  catchUpPlacements(index: number): Promise<void>;
-  /**
-   * Registers locally, then syncs to the catalog; a failed sync is only logged. With `isFloating`, the
-   * cluster owns the service and places it on this agent, unless the agent has a local service with the same
-   * ID.
-   */
+  readonly previousRelease: PreviousRelease;
+  /** The cluster's protocol level. A client agent knows only what its servers support. */
+  clusterLevel(): number;
+
+  /** Registers one of this agent's own services, then syncs it to the catalog. A failed sync is only logged. */
   registerService(
     caller: AgentCaller,
     definition: ServiceDefinition,
     options: {
       readonly replaceExistingChecks: boolean;
-      readonly isFloating: boolean;
-      /** Leaves an existing floating service on its agent. */
-      readonly isRelayed?: boolean;
-      /** Rejects with `CLAIM_REFUSED` if another agent may have the ID. */
-      readonly isClaim?: boolean;
-      readonly gateway?: string;
       readonly cas?: number | undefined;
       /** An existing service keeps its token. */
       readonly isEdit?: boolean;
@@ -145,6 +138,12 @@ export interface AgentApi extends LocalOperations {
 
 /** The operations that the agent passes unchanged to its `LocalAgent`. */
 export interface LocalOperations {
+  /** Applies what the leader has just done to a floating service of this agent. Never rejects. */
+  placementChanged(change: OwnChange): Promise<void>;
+  /** Makes one bounded attempt to apply this generation of the placement that has the service or check. Never rejects. */
+  awaitPlacement(kind: ItemKind, id: string, generation: number): Promise<void> | undefined;
+  /** Resolves when the servers have the check's status, or after a short time. Never rejects. */
+  awaitSync(checkId: string): Promise<void>;
   /** Local services by ID, catalog form with indexes 0. */
   services(): ReadonlyMap<string, Service>;
   /** Local checks by ID, indexes 0. */
@@ -211,6 +210,25 @@ export interface LocalOperations {
     isFloating?: boolean,
     forMs?: number,
   ): Promise<string[]>;
+}
+
+export interface HasHeaders {
+  header(name: string): string | undefined;
+}
+
+/** The requests that only the gateways of 0.11.0 send, and the writes that its servers know. */
+export interface PreviousRelease {
+  isItsGateway(request: HasHeaders): boolean;
+  /** The response if the gateway has guessed that an agent's own service is new. */
+  refuseClaim(request: HasHeaders): Reply | undefined;
+  register(
+    request: HasHeaders,
+    caller: AgentCaller,
+    change: InstanceChange & { kind: 'register' },
+  ): Promise<Reply>;
+  addCheck(request: HasHeaders, caller: AgentCaller, check: CheckDefinition): Promise<Reply>;
+  patch(caller: AgentCaller, update: ServiceUpdate): Promise<Reply>;
+  list(request: HasHeaders, render: () => Promise<Reply>): Promise<Reply>;
 }
 
 /** The caller of a write to the agent's services or checks. */

@@ -1,7 +1,6 @@
 /** Authorizes the requests that the agent handles locally. See `permissions.ts`. */
 
 import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
-import { UNIQUE_CHECKS_HEADER } from '../../shared/model/ambiguous-writes.ts';
 import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import type { AgentCaller } from './agent-api.ts';
 import { HTTP_PERMISSIONS, type WithPart } from './permissions.ts';
@@ -59,7 +58,6 @@ export async function agentCaller(request: HttpRequest): Promise<AgentCaller> {
     token: request.token(),
     address: request.callerAddress,
     requestId: request.header(REQUEST_ID_HEADER),
-    needsUniqueChecks: request.header(UNIQUE_CHECKS_HEADER) === '1',
   };
 }
 

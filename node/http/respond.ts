@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { DIRECTION_STATUS } from '../../shared/http/virtual-agent.ts';
 import { connectionOf } from '../../shared/node/connection.ts';
 import { fitsOneWrite, MIN_SLICE_BYTES, socketSink, writeSlices } from '../../shared/node/response-bodies.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
@@ -37,7 +38,9 @@ export function sendReply(
     discardBody(reply.body);
     return;
   }
-  const compresses = mayCompress && acceptsGzip(findHeader(incoming, 'accept-encoding'));
+  // A gateway reads a direction itself, whatever its caller accepts.
+  const compresses =
+    mayCompress && reply.status !== DIRECTION_STATUS && acceptsGzip(findHeader(incoming, 'accept-encoding'));
   const compressed = compresses ? gzipBody(reply.body) : undefined;
   const known = findHeader(incoming, 'x-proconsul-digest');
   if (compressed === undefined) {

@@ -1,6 +1,7 @@
 /** The protocol level that an RPC needs, and the error for servers that lack it. */
 
 import { ConsulError, RPC_ERROR_PREFIX, refused } from '../../shared/errors.ts';
+import { isUnknownRpc } from '../../shared/model/api/support.ts';
 import { isList, isMap, isStruct, isUnion, type Schema, validationError } from '../../shared/model/schema.ts';
 import { FIRST_RELEASE, MIN_PEER_LEVEL, UPGRADE_REQUIRED } from '../../shared/wire/protocol-level.ts';
 import { type AnyEndpoint, isEndpoint } from './endpoint.ts';
@@ -49,4 +50,9 @@ function partsOf(schema: Schema, value: unknown): readonly (readonly [Schema, un
   if (isList(schema) || isMap(schema)) return Object.values(value).map((item) => [schema.of, item]);
   if (!isStruct(schema)) return [];
   return Object.entries(schema.fields).map(([name, field]) => [field, Reflect.get(value, name)]);
+}
+
+/** An older leader does not know a new call, and a newer one refuses it until every server is upgraded. */
+export function isBelowLevel(error: unknown): boolean {
+  return error instanceof ConsulError && isUnknownRpc(error.message);
 }

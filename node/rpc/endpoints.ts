@@ -13,6 +13,7 @@ import {
   NodeWithServiceList,
   NodeWithServices,
   RegisterRequest,
+  Service,
   ServiceNode,
   SINCE_1_16,
 } from '../../shared/model/catalog.ts';
@@ -86,6 +87,14 @@ import {
   RelayedRecheck,
 } from './floating-messages.ts';
 import { ReplicaReport } from './replica-report.ts';
+import {
+  ListedInstance,
+  RecentOutput,
+  Selection,
+  VirtualLookup,
+  VirtualOutcome,
+  VirtualWrite,
+} from './virtual-agent-messages.ts';
 
 export * from './acl-endpoints.ts';
 
@@ -488,7 +497,34 @@ export const floatingGateway = background(
 export const floatingDrain = writeEndpoint('Floating.Drain', { node: text() }, done);
 /** Moves a stopping node's services, except the pinned ones. */
 export const floatingHandOver = writeEndpoint('Floating.HandOver', { node: text() }, done);
+/** Moves a service away from an agent that has an own one with its ID. False if no other agent can take it. */
+export const floatingDecline = background(writeEndpoint('Floating.Decline', FloatingPlace, bool(), 11));
 export const floatingFindings = readEndpoint('Floating.Findings', {}, listOf(LinkFinding));
+
+/** Resolves a write by ID. Logs it, unless a live agent has the instance. */
+export const virtualAgentWrite = writeEndpoint('VirtualAgent.Write', VirtualWrite, VirtualOutcome, 11);
+/** Resolves the ID of a heartbeat or read. */
+export const virtualAgentLocate = essential(
+  readEndpoint('VirtualAgent.Locate', VirtualLookup, VirtualOutcome, 11),
+);
+const { pool } = Selection.fields;
+export const virtualAgentServices = readEndpoint('VirtualAgent.Services', { pool }, listOf(Service), 11);
+export const virtualAgentChecks = readEndpoint('VirtualAgent.Checks', { pool }, listOf(HealthCheck), 11);
+export const virtualAgentInstances = readEndpoint(
+  'VirtualAgent.Instances',
+  { pool, service: text() },
+  listOf(ListedInstance),
+  11,
+);
+export const virtualAgentFloating = readEndpoint(
+  'VirtualAgent.Floating',
+  { id: text() },
+  orNull(ListedInstance),
+  11,
+);
+export const virtualAgentOutputs = readEndpoint('VirtualAgent.Outputs', {}, listOf(RecentOutput), 11);
+/** The agents that have a service of their own with this ID, or with any if it is empty. */
+export const virtualAgentOwners = readEndpoint('VirtualAgent.Owners', { id: text() }, listOf(text()), 11);
 
 /** Broadcasts a user event from the receiving server. */
 export const internalEventFire = writeEndpoint(

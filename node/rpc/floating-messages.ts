@@ -113,6 +113,7 @@ export const Task = unionOf(
     result: Observation,
     id: text(),
     source: optional(HeartbeatSource),
+    generation: optional(int('That of the placement, which the agent applies first.')),
   }),
   struct('Apply a recheck that reached another agent.', {
     kind: choice('', 'recheck'),
@@ -126,6 +127,11 @@ export const Task = unionOf(
   struct('Sync the deferred check outputs of a service that is about to move.', {
     kind: choice('', 'sync'),
     service: text(),
+  }),
+  struct('Sync, and confirm that the removed services and checks are gone.', {
+    kind: choice('', 'account'),
+    nodeId: text('The agent for which the removals are recorded.'),
+    removed: listOf(text(), 'See `itemDigest`.'),
   }),
   struct('Reply with a passing result.', { kind: choice('', 'ping') }),
 );

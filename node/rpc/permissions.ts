@@ -532,12 +532,48 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingGateway: NODE_READ,
   floatingDrain: NODE_WRITE,
   floatingHandOver: NODE_WRITE,
+  floatingDecline: NODE_WRITE,
   floatingFindings: OPERATOR_READ,
   floatingDeregister: {
     needs: floatingRemovalPermissions,
     // An unknown ID gets the usual result, without a log entry for a caller who may write nothing.
     refuse: ({ id }, refusal, facts) =>
       facts.placedServices(id).length === 0 && refusal([ANY_WRITE_PERMISSION]) !== undefined ? 0 : undefined,
+  },
+
+  // The permissions depend on the instance that the leader finds; see `server/virtual-agent`.
+  virtualAgentWrite: { needs: nothing },
+  virtualAgentLocate: {},
+  virtualAgentOutputs: {},
+  virtualAgentOwners: {},
+  // As at an agent, a service's entries need no permission on its node.
+  virtualAgentServices: {
+    filter: {
+      by: ['service'],
+      keep: (services, aclFilter) =>
+        aclFilter.list(services, ({ Service }) => aclFilter.canRead('service', Service)),
+    },
+  },
+  virtualAgentChecks: {
+    filter: {
+      by: ['node', 'service'],
+      keep: (checks, aclFilter) =>
+        aclFilter.list(checks, ({ Node, ServiceName }) =>
+          ServiceName === '' ? aclFilter.canRead('node', Node) : aclFilter.canRead('service', ServiceName),
+        ),
+    },
+  },
+  virtualAgentInstances: { needs: ({ service }) => [reading('service', service)] },
+  virtualAgentFloating: {
+    needs: ({ id }, facts) => {
+      const name = facts.floatingService(id)?.Service;
+      return name === undefined ? [] : [withGenericDenial(reading('service', name))];
+    },
+    filter: {
+      by: ['service'],
+      keep: (found, aclFilter) =>
+        found && aclFilter.unless(!aclFilter.canRead('service', found.service.Service), found, null),
+    },
   },
 
   autoEncryptSign: NODE_WRITE,

@@ -5,6 +5,7 @@ import { MIN_PEER_LEVEL, outdatedPeerText, SUPPORTED_LEVEL } from '../../shared/
 import type { RaftNode } from '../raft/types.ts';
 import { levelOfCall, upgradeRequired } from '../rpc/call-level.ts';
 import { memberOfPeer, type ServerMember } from '../rpc/server-members.ts';
+import { adoptFormerItems } from '../state/catalog/absent-items.ts';
 import { clusterLevel, raiseClusterLevel } from '../state/cluster-level.ts';
 import type { Tables } from '../state/tables.ts';
 import { dropUnboundResults } from '../state/writes/write-sessions.ts';
@@ -14,6 +15,7 @@ import { logCommand } from './commands/commands.ts';
 export const levelRaised = logCommand('protocol-level', ({ tables }, { level }: { level: number }) => {
   raiseClusterLevel(tables, level);
   if (level >= 4) dropUnboundResults(tables);
+  adoptFormerItems(tables);
 });
 
 export interface LevelGateOptions {

@@ -14,6 +14,7 @@ import {
   configEntryHome,
   consumersList,
   coordinateListDatacenters,
+  floatingDecline,
   floatingDrain,
   floatingExchange,
   floatingFindings,
@@ -61,6 +62,14 @@ export interface LiveRead {
   read(args: never, caller: Caller): unknown;
 }
 
+/** On whose behalf an operation runs. */
+export interface Requester {
+  readonly caller: Caller;
+  readonly token: string;
+  /** See `CallOptions.callerAddress`. Empty if it is unknown. */
+  readonly address: string;
+}
+
 export type Commit = (command: Command) => Promise<unknown>;
 
 /** A write that does not go through the log as one command. */
@@ -72,12 +81,14 @@ export interface ServerOperation {
   readonly isLongPoll?: boolean;
   /** The operation honours idempotency keys, by logging one command through `commit`. */
   readonly takesKey?: true;
+  /** See `WriteHandler.ownershipKeys`. They apply also without ACLs. */
+  ownershipKeys?(args: never): readonly string[];
   /**
    * @param by the accessor ID of the caller's token, if any
    * @param commit proposes a command with the request's caller and key, on the leader
    * @throws ConsulError, synchronously or as a rejection
    */
-  run(args: never, by?: string, commit?: Commit): Promise<unknown>;
+  run(args: never, by?: string, commit?: Commit, requester?: Requester): Promise<unknown>;
 }
 
 export interface LocalEndpointsOptions {
@@ -95,11 +106,11 @@ export interface LocalEndpointsOptions {
 }
 
 const ANY_SERVER = { needsLeader: false, isPerDatacenter: true };
-const LEADER_ONLY = { needsLeader: true, isPerDatacenter: true };
+export const LEADER_ONLY = { needsLeader: true, isPerDatacenter: true };
 const ANY_DATACENTER = { needsLeader: false, isPerDatacenter: false };
 const NO_HEALTH = { Healthy: false, FailureTolerance: 0, Servers: [] };
 
-function live<Args, Result>(
+export function live<Args, Result>(
   { name }: ReadEndpoint<Args, Result>,
   where: Pick<LiveRead, 'isPerDatacenter' | 'needsLeader'>,
   read: (args: Args, caller: Caller) => Result | Promise<Result>,
@@ -160,6 +171,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       if (floating() !== coordinator) throw notLeader();
       return true as const;
     }),
+    operation(floatingDecline, true, (place) => floating().decline(place)),
     operation(floatingHandOver, true, async ({ node }) => {
       await floating().handOver(node);
       return true as const;
@@ -187,7 +199,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
   ];
 }
 
-function leading(duties: LocalEndpointsOptions['duties']): LeaderDuties {
+export function leading(duties: LocalEndpointsOptions['duties']): LeaderDuties {
   const current = duties();
   if (current === undefined) throw notLeader();
   return current;

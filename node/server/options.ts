@@ -93,6 +93,8 @@ export interface Server extends Backend, SnapshotAccess {
   stats(): ServerStats;
   /** Undefined if scheduled snapshots are off. */
   backups(): BackupReport | undefined;
+  /** The protocol level that this server has applied. */
+  clusterLevel(): number;
   /** See `SHARED_CHECK_HEADER`. */
   sharedCheckIndex(): number | undefined;
   /** For operator endpoints and snapshots; valid after `start`. */

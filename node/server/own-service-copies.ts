@@ -7,8 +7,8 @@ import { mayReferToMachine } from '../../shared/instances/mistakes.ts';
 import { storedDefinition } from '../../shared/instances/stored-definition.ts';
 import { itemKey } from '../../shared/model/final-removals.ts';
 import type { FloatingRegistration } from '../../shared/model/floating.ts';
+import { departuresOf } from '../state/catalog/absent-items.ts';
 import { SERF_HEALTH } from '../state/catalog/checks.ts';
-import { departuresOf } from '../state/catalog/departures.ts';
 import { compoundKey, keysUnder, nameKey } from '../state/collections/byte-text.ts';
 import type { Tables } from '../state/tables.ts';
 

@@ -13,7 +13,7 @@ import { createRemoteTokens, createUnreplicatedTokens } from '../acl/remote-toke
 import type { RaftEvent, RaftNode, RaftRole, StateMachine } from '../raft/types.ts';
 import type { Backend } from '../rpc/backend.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
-import { autoEncryptSign } from '../rpc/endpoints.ts';
+import { autoEncryptSign, virtualAgentWrite } from '../rpc/endpoints.ts';
 import { requestOf } from '../rpc/messages.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
 import { ancestorsOf } from '../state/cluster/ancestors.ts';
@@ -39,7 +39,7 @@ import { LeaderDuties } from './leader/leader-duties.ts';
 import { registerLeaderMetrics } from './leader/leader-metrics.ts';
 import { Leadership } from './leadership.ts';
 import { LevelGate } from './level-gate.ts';
-import { localOperations, localReads, operation, type ServerOperation } from './local-endpoints.ts';
+import { leading, localOperations, localReads, operation, type ServerOperation } from './local-endpoints.ts';
 import { LockDelayTimers } from './lock-delay-timers.ts';
 import type { ServerOptions } from './options.ts';
 import { ReadCache } from './reads/read-cache.ts';
@@ -51,6 +51,9 @@ import { createServerMetrics, type ServerMetrics } from './server-metrics.ts';
 import { type BackupMonitor, monitorBackups } from './snapshot/backup-monitor.ts';
 import { RestoreRun } from './snapshot/restore-run.ts';
 import { SnapshotPath } from './snapshot/snapshot-path.ts';
+import { Agents } from './virtual-agent/agents.ts';
+import { virtualAgentReads } from './virtual-agent/reads.ts';
+import { type VirtualAgentParts, virtualAgentOperation } from './virtual-agent/writes.ts';
 import { collectWanGauges } from './wan-gauges.ts';
 import { createStateMachine } from './writes/fsm.ts';
 import { StorageQuota } from './writes/storage-quota.ts';
@@ -146,7 +149,26 @@ export class ServerCore {
       tables: () => store.tables,
       duties: () => this.#duties,
     };
-    const liveReads = byName(localReads(local), (read) => read.name);
+    const context = {
+      env,
+      datacenter,
+      nodeName,
+      sessionTtlMinMs,
+      clockGuard,
+      lockDelays: this.lockDelays,
+      floatingHosts: options.floatingHosts,
+      extendedMetaKeys: options.extendedMetaKeys,
+    };
+    const virtualAgent: VirtualAgentParts = {
+      context,
+      agents: new Agents(lan),
+      sidecarPorts: { min: options.ports.sidecarMin, max: options.ports.sidecarMax },
+      tables: local.tables,
+      floating: () => leading(local.duties).floating,
+      authorize: (name, args, caller) => this.#guard?.authorize(name, args, caller),
+      onApplied: () => this.#duties?.applied(virtualAgentWrite.name, {}, undefined),
+    };
+    const liveReads = byName([...localReads(local), ...virtualAgentReads(virtualAgent)], (read) => read.name);
     // Live reads take precedence over state store handlers.
     const stored = READ_HANDLERS.filter(({ endpoint }) => !liveReads.has(endpoint.name));
     this.#readHandlers = byName(
@@ -183,20 +205,12 @@ export class ServerCore {
       holdMs,
       store,
       levels,
-      context: {
-        env,
-        datacenter,
-        nodeName,
-        sessionTtlMinMs,
-        clockGuard,
-        lockDelays: this.lockDelays,
-        floatingHosts: options.floatingHosts,
-        extendedMetaKeys: options.extendedMetaKeys,
-      },
+      context,
       handlers: byName(WRITE_HANDLERS, ({ endpoint }) => endpoint.name),
       operations: byName(
         [
           ...localOperations(local),
+          virtualAgentOperation(virtualAgent),
           ...this.#signing(),
           ...caOperations(this.#ca),
           ...aclOperations({
@@ -253,11 +267,12 @@ export class ServerCore {
         const identity = clusterIdentity(store.tables);
         if (identity !== undefined) options.cluster?.applied(identity);
       }),
-      store.watches.watch([topic.sharedCheckId], () => {
+      store.watches.watch([topic.heartbeatRoutes], () => {
         this.#sharedCheckIndex = tableIndex(store.tables, 'checks');
       }),
       raft.subscribe((event) => this.#onRaft(event)),
       lan.subscribe((event) => this.#departed.onGossip(event)),
+      lan.subscribe(() => virtualAgent.agents.changed()),
     ];
   }
 

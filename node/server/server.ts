@@ -75,6 +75,10 @@ class RunningServer implements Server {
     return this.#core().backups.report();
   }
 
+  clusterLevel(): number {
+    return this.#core().levels.level;
+  }
+
   sharedCheckIndex(): number | undefined {
     return this.#lifecycle.core?.sharedCheckIndex;
   }

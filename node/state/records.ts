@@ -2,7 +2,13 @@
 
 import type { HealthCheck, InstanceName, Node, Service } from '../../shared/model/catalog.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
-import type { FloatingPart, FloatingPlace, Renewal, StoredWait } from '../../shared/model/floating.ts';
+import type {
+  DepartedItem,
+  FloatingPart,
+  FloatingPlace,
+  Renewal,
+  StoredWait,
+} from '../../shared/model/floating.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { PreparedQuery, QueryService } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/schema.ts';
@@ -104,7 +110,20 @@ export interface FloatingRecord extends FloatingPlace {
   readonly waits?: readonly StoredWait[];
   /** At most one per check. Stored from protocol level 8. */
   readonly renewals?: readonly Renewal[];
+  /** See `PlacedService.gateway`. Stored from protocol level 11. */
+  readonly gateway?: string;
 }
+
+/** A service or check that an agent had when it left. */
+export interface Departure extends DepartedItem {
+  readonly nodeId: string;
+}
+
+/** `digest` is that of the item's key, `nodeId` is in lower case, and `index` is when it got its fate. */
+export type AbsentItem = { readonly digest: string; readonly nodeId: string; readonly index: number } & (
+  | { readonly fate: 'left'; readonly item: string; readonly departure: Departure }
+  | { readonly fate: 'removed' }
+);
 
 /** Invariant: `count` results totalling `bytes` are stored, all with sequence numbers ≥ `floor`. */
 export interface WriteWindow {

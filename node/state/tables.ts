@@ -19,6 +19,7 @@ import {
   recordSize,
 } from './record-size.ts';
 import type {
+  AbsentItem,
   CoordinateRecord,
   FloatingRecord,
   HistoryRecord,
@@ -148,6 +149,15 @@ export class Tables {
   readonly floatingByNode = new OrderedMap<FloatingRecord>();
   /** (owner node), nodes that have placements. */
   readonly floatingTotals = new OrderedMap<PlacementTotals>();
+
+  /** (digest of the item, node ID), see `absent-items`. */
+  readonly absentItems = new OrderedMap<AbsentItem>();
+  /** (node if it has left, or else node ID, digest, node ID) */
+  readonly absentItemsByAgent = new OrderedMap<AbsentItem>();
+  /** (fate, index, digest, node ID) */
+  readonly absentItemsByAge = new OrderedMap<AbsentItem>();
+  /** (fate) */
+  readonly absentItemCounts = new OrderedMap<number>();
 
   /** (node) */
   readonly coordinates = new OrderedMap<CoordinateRecord>();

@@ -38,8 +38,8 @@ export const topic = {
   undo: 'undo',
   /** The cluster's identity. */
   identity: 'identity',
-  /** A TTL check was created with an ID that another node has. */
-  sharedCheckId: 'shared-check-id',
+  /** A TTL check was created with an ID that another node has, or an agent has yet to drop one. */
+  heartbeatRoutes: 'heartbeat-routes',
   /** The leader changed. */
   leader: 'leader',
   /** History changes that no other topic covers: evictions and recursive deletes. */

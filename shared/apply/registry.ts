@@ -1,6 +1,6 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
-import { ASSIGNED_NODE_HEADER } from '../http/placement-headers.ts';
+import { ASSIGNED_NODE_HEADER } from '../http/virtual-agent.ts';
 import { identifiedChecks, idOf } from '../instances/canonical-definition.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
 import { namingAbsence } from '../model/api/support.ts';

@@ -1,5 +1,6 @@
 /** Validation and defaults for services with multiple ports. */
 
+import { badRequest } from '../errors.ts';
 import type { ServicePort } from '../model/catalog.ts';
 
 export const MAX_PORT = 65_535;
@@ -37,4 +38,8 @@ export function portsProblem(service: WithPorts): string | undefined {
   // Responses contain both fields, and clients must be able to write them back.
   if (Port !== 0 && Port !== defaultPort(service)) return 'Port and Ports cannot both be set';
   return undefined;
+}
+
+export function invalidPort(port: number | undefined): Error {
+  return badRequest(`Invalid Port: ${port} is not a port from 1 to ${MAX_PORT}. Put other numbers into Meta`);
 }

@@ -3,6 +3,9 @@
 /** A gateway's guarantee. */
 export const NOTHING_CHANGED = 'Nothing was changed.';
 
+/** The leader's refusal of a registration, which usually ends within seconds. */
+export const NO_HOST = `No live agent can take the service. ${NOTHING_CHANGED}`;
+
 /**
  * Errors, without prefixes, that agents return before applying anything. Consul returns the third when gossip
  * has removed a server that Raft still considers the leader.
@@ -13,6 +16,7 @@ const NOT_APPLIED: ReadonlySet<string> = new Set([
   'Raft leader not found in server lookup mapping',
   'node is not the leader',
   'leadership transfer in progress',
+  NO_HOST,
 ]);
 
 /** The error prefix used when an agent cannot connect to the server that it forwards to. */

@@ -7,6 +7,7 @@ import { defaultPort, MAX_PORT } from '../catalog/service-ports.ts';
 import { NS_PER_MS } from '../formats/durations.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { Mistake } from '../model/instance-definition.ts';
+import type { ServicePatch } from '../model/service-patch.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
 import { checkKind, isScript } from './check-kinds.ts';
 import { isLocalAddress, probesLocalhost } from './local-checks.ts';
@@ -42,6 +43,10 @@ export function mistakesOf(definition: ServiceDefinition, formerAddress = ''): M
     const Text = find(definition, formerAddress);
     return Text === undefined ? [] : { Rule, Text };
   });
+}
+
+export function patchWarnings({ Address }: Pick<ServicePatch, 'Address'>): string[] {
+  return mistakesOf({ Name: '', Address: Address ?? '' }).map(({ Text }) => Text);
 }
 
 /** Such a name is valid for the HTTP API, so only forms warn about it. */

@@ -156,7 +156,7 @@ const StoredWait = struct('', {
 export type StoredWait = Static<typeof StoredWait>;
 
 const Renewal = struct(
-  'The latest registration of a check that reached another agent than the assigned one.',
+  'The latest registration of a check, unless the assigned agent has made the write itself.',
   {
     checkId: text(),
     index: int(),
@@ -172,6 +172,9 @@ export const PlacedService = struct(
     parts: listOf(FloatingPart, 'The service itself, then its sidecar if it has one.'),
     waits: optional(listOf(StoredWait)),
     renewals: optional(listOf(Renewal)),
+    gateway: optional(
+      text('The gateway that delivered the last registration, and may deliver the first heartbeat.'),
+    ),
   },
 );
 export type PlacedService = Static<typeof PlacedService>;
@@ -261,8 +264,7 @@ export const CRASH_DETECTION_META = 'proconsul-crash-detection';
 /** The error prefix returned to an agent whose placement was deleted, moved or superseded. */
 export const NOT_PLACED = 'floating service is not placed so';
 
-/** Set by a gateway that has not looked up the service's owner. The agent responds with `CLAIM_REFUSED` if another agent may own it. */
-export const CLAIM_HEADER = 'x-proconsul-claim';
+/** The response to a claim by a gateway of 0.11.0, if another agent may have the ID. */
 export const CLAIM_REFUSED = { status: 412, text: 'another agent may have this service ID' } as const;
 
 /** Denies a renamed agent's writes until the leader has renamed its node. Agents retry on it. */

@@ -1,122 +1,186 @@
-/** Fans requests out to all agents: merges listings and broadcasts commands. */
+/** Sends one request to several agents, and combines their responses. */
 
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import { WARNING_HEADER, warningHeaders } from '../../../shared/http/warning-header.ts';
-import type { TokenValidator } from '../../cache/token-validator.ts';
+import {
+  ambiguityRefusal,
+  type Candidate,
+  type Explanation,
+  NAME_THE_AGENT,
+} from '../../../shared/instances/ambiguous-writes.ts';
+import { derivedHeaders } from '../../http/headers.ts';
 import {
   headerOf,
   isRecord,
   parseJson,
   textOf,
+  textResponse,
   type UpstreamResponse,
   withoutHeaders,
 } from '../../http/message.ts';
-import { queryValue, splitTarget } from '../../http/target.ts';
-import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
 import { recentRefusal } from '../../upstream/refused-connection.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
-import { allAgents, FILTERED, isFiltered, liveAgents, nameOf, type SendToAgent } from './agents.ts';
-import { gather } from './gather.ts';
+import { isLeadershipLost } from '../../upstream/retry-rules.ts';
+import { byName, type Context, LOCAL_TIMEOUT_MS, nameOf } from './agents.ts';
 import { joinMembers, type Member, splitMembers } from './json-members.ts';
+import { outcomeOf, truthfully, withEffects } from './outcome.ts';
 
-/** Unreachable agents are omitted from results and listed in `X-Proconsul-Missing-Agents`. */
-export interface FanOut {
-  /** Merges the JSON objects of all live agents. */
-  mergeLists(request: PoolRequest): Promise<UpstreamResponse>;
-  /** Merges health by service name: all instances, with the worst status. */
-  mergeHealth(request: PoolRequest): Promise<UpstreamResponse>;
-  /** Sends to every agent and returns the first error response, or else the first response. */
-  broadcast(request: PoolRequest): Promise<UpstreamResponse>;
-}
+/** Combines the responses, of which there is at least one. Undefined keeps the first. */
+type Merge = (responses: readonly UpstreamResponse[]) => UpstreamResponse | undefined;
 
+/** Set by an agent when ACLs removed results. */
+export const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
 /** Maximum permissions in one authorization request. */
-const MAX_NAMED = 64;
+export const MAX_PERMISSIONS = 64;
+
 const NO_AGENT_REACHABLE =
   'No Consul agent could be reached through this gateway. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.';
-
 /** Headers that no longer apply to a merged body. */
 const REFRAMED: ReadonlySet<string> = new Set(['content-length', 'content-encoding', 'x-consul-reason']);
 
-/** @param unreachable agents that are not alive, but whose services have not moved to another */
-export function createFanOut(
-  pool: NodePool,
-  sendTo: SendToAgent,
-  tokens: Pick<TokenValidator, 'has'>,
-  nowMs: () => number,
-  width: number,
-  unreachable: () => readonly PoolNode[],
-): FanOut {
-  /** Masks the names of nodes that the caller may not read. */
-  const named = async (request: PoolRequest, missing: readonly string[]): Promise<string> => {
-    const names = missing.slice(0, MAX_NAMED);
-    const wanted = names.map((Segment) => ({ Resource: 'node', Access: 'read', Segment }));
-    const mayBeNamed = await tokens.has(request, wanted);
-    return names.map((name, i) => (mayBeNamed[i] ? name : '*')).join(',');
-  };
-  /** @param choose combines the responses, of which there is at least one, in agent name order */
-  const sendToAll = async (
-    request: PoolRequest,
-    choose: (
-      responses: readonly UpstreamResponse[],
-      superseded: readonly string[],
-    ) => UpstreamResponse | undefined,
-    nodes = liveAgents(pool, nowMs()),
-  ) => {
-    const asked = new Set(nodes.map(nameOf));
-    const ejected = pool.nodes().filter((node) => node.isAlive && !asked.has(nameOf(node)));
-    const down = unreachable().filter((node) => !nodes.includes(node));
-    const { responses, behind, superseded } = await gather(sendTo, width, nodes, request);
-    const given = responses.filter((response) => response !== undefined);
-    const [first] = given;
-    if (first === undefined)
-      throw new ConsulError('no-servers', 503, recentRefusal(pool, nowMs()) ?? NO_AGENT_REACHABLE);
-    const chosen = choose(given, superseded.filter(({ status }) => status !== 404).map(textOf)) ?? first;
-    const headers = [...chosen.headers];
-    const missing = [
-      ...nodes.filter((_, i) => responses[i] === undefined),
-      ...behind,
-      ...ejected,
-      ...down,
-    ].map(nameOf);
-    if (missing.length > 0) headers.push('X-Proconsul-Missing-Agents', await named(request, missing));
-    if (given.some(isFiltered) && !isFiltered(chosen)) headers.push(FILTERED, 'true');
-    return { ...chosen, headers };
-  };
-  const plain = (request: PoolRequest): PoolRequest => {
-    return { ...request, headers: withoutHeaders(request.headers, new Set(['accept-encoding'])) };
-  };
-  return {
-    mergeLists: (request) =>
-      sendToAll(plain(request), (all, superseded) => {
-        // Agents of an older release respond with 404 to a list that they lack.
-        const responses = all.filter(({ status }) => status !== 404);
-        if (responses.length === 0) return undefined;
-        // Forward errors such as an invalid filter or a denied permission.
-        const refusal = responses.find(({ status }) => status !== 200);
-        const text =
-          refusal === undefined ? mergeObjects([...responses.map(textOf), ...superseded]) : undefined;
-        return refusal ?? (text === undefined ? undefined : reframed(responses[0], 200, text));
+/** For a response whose body the gateway reads. */
+export const uncompressed = derivedHeaders((headers) =>
+  withoutHeaders(headers, new Set(['accept-encoding'])),
+);
+
+export function isFiltered({ headers }: UpstreamResponse): boolean {
+  return headerOf(headers, FILTERED.toLowerCase()) !== undefined;
+}
+
+/**
+ * @param unasked the names of further agents whose part the response lacks
+ * @throws ConsulError 503 if no agent responds
+ */
+export async function sendToAll(
+  context: Context,
+  request: PoolRequest,
+  nodes: readonly PoolNode[],
+  unasked: readonly string[],
+  merge: Merge,
+): Promise<UpstreamResponse> {
+  const { clock, pool, sendTo, width } = context;
+  const plain = { ...request, headers: uncompressed(request.headers) };
+  // An agent that does not respond is reported as missing.
+  const sent = await inParallel(nodes, width, (node) =>
+    sendTo(node, plain, LOCAL_TIMEOUT_MS).catch(() => undefined),
+  );
+  const responses = request.kind.isRead ? await withoutUndecided(sent) : sent;
+  const given = responses.filter((response) => response !== undefined);
+  const [first] = given;
+  if (first === undefined)
+    throw new ConsulError('no-servers', 503, recentRefusal(pool, clock.monotonicMs()) ?? NO_AGENT_REACHABLE);
+  const chosen = merge(given) ?? first;
+  const filtered = given.some(isFiltered) && !isFiltered(chosen) ? [FILTERED, 'true'] : [];
+  const missing = [...nodes.filter((_, i) => responses[i] === undefined).map(nameOf), ...unasked];
+  return withMissing(context, request, { ...chosen, headers: [...chosen.headers, ...filtered] }, missing);
+}
+
+/** Names the agents whose part the response lacks, and masks those that the caller may not read. */
+export async function withMissing(
+  context: Context,
+  request: PoolRequest,
+  response: UpstreamResponse,
+  missing: readonly string[],
+): Promise<UpstreamResponse> {
+  if (missing.length === 0) return response;
+  const isReadable = await readableNodes(context, request, missing);
+  const names = isReadable.map((isShown, i) => (isShown ? missing[i] : '*'));
+  return { ...response, headers: [...response.headers, 'X-Proconsul-Missing-Agents', names.join(',')] };
+}
+
+/** Returns the first error response, or else the first response. */
+export function broadcast(
+  context: Context,
+  given: PoolRequest,
+  nodes: readonly PoolNode[],
+  unasked: readonly string[] = [],
+): Promise<UpstreamResponse> {
+  const request = withEffects(given);
+  const merge: Merge = (responses) =>
+    responses.find(({ status }) => status !== 200) ?? mergeSuccesses(responses);
+  const outcome = sendToAll(context, request, byName(nodes), unasked, merge).then((response) =>
+    outcomeOf(request, response),
+  );
+  return truthfully(request, outcome, true);
+}
+
+/** The refusal of a write that affects every instance on a node, unless the pool has only one. */
+export async function guardNodeWrite(
+  context: Context,
+  request: PoolRequest,
+  subject: string,
+): Promise<UpstreamResponse | undefined> {
+  // The pool may know one agent under two addresses, and keeps unlisted seeds as dead and nameless.
+  const nodes = context.pool.nodes().filter(({ isAlive, name }) => isAlive || name !== '');
+  const agents = new Map(nodes.map((node) => [nameOf(node), { node }]));
+  if (agents.size < 2) return undefined;
+  const problem = `${subject} affects every instance on a node, and this gateway has several nodes`;
+  return refuseAmbiguous(context, request, { problem, remedy: NAME_THE_AGENT }, [...agents.values()]);
+}
+
+/** Lists the candidates on nodes that the caller may read. */
+export async function refuseAmbiguous(
+  context: Context,
+  request: PoolRequest,
+  explanation: Explanation,
+  candidates: readonly { readonly node: PoolNode; readonly instance?: Candidate['instance'] }[],
+): Promise<UpstreamResponse> {
+  const sorted = candidates.toSorted((a, b) => (nameOf(a.node) < nameOf(b.node) ? -1 : 1));
+  const isReadable = await readableNodes(
+    context,
+    request,
+    sorted.map(({ node }) => node.name),
+  );
+  const shown = sorted
+    .filter((_, i) => isReadable[i])
+    .map(
+      ({ instance, node }): Candidate => ({
+        node: nameOf(node),
+        absence: node.isAlive ? undefined : 'dead',
+        instance,
       }),
-    mergeHealth: (request) =>
-      sendToAll(plain(request), (responses, superseded) => {
-        // 429 and 503 encode health states, and 404 means that the agent lacks the service.
-        const refusal = responses.find(({ status }) => ![200, 404, 429, 503].includes(status));
-        const found = responses.filter(({ status }) => status !== 404);
-        const merge = wantsText(request) ? mergeHealthText : mergeHealth;
-        const health = refusal === undefined ? merge(found.map(textOf), superseded) : undefined;
-        if (health === undefined) return refusal;
-        const { status, reason, text } = health;
-        return reframed(found[0] ?? responses[0], status, text, ['X-Consul-Reason', reason]);
-      }),
-    // Include agents that appear to be down, because a missed command is never replayed.
-    broadcast: (request) =>
-      sendToAll(
-        request,
-        (responses) => responses.find(({ status }) => status !== 200) ?? mergeSuccesses(responses),
-        allAgents(pool),
-      ),
-  };
+    );
+  return textResponse(400, ambiguityRefusal(explanation, shown, candidates.length));
+}
+
+/** Merges JSON objects. An error, such as an invalid filter or a denied permission, is passed on. */
+export const mergeLists: Merge = (all) => {
+  // Agents respond with 404 to a list that they lack.
+  const responses = all.filter(({ status }) => status !== 404);
+  if (responses.length === 0) return undefined;
+  const refusal = responses.find(({ status }) => status !== 200);
+  const text = refusal === undefined ? mergeObjects(responses.map(textOf)) : undefined;
+  return refusal ?? (text === undefined ? undefined : reframed(responses[0], 200, text));
+};
+
+/**
+ * Merges objects keyed by ID. For a duplicate ID the worst `Status` wins, then the first agent.
+ *
+ * @returns undefined if any text is not a JSON object
+ */
+export function mergeObjects(texts: readonly string[]): string | undefined {
+  const best = new Map<string, Member>();
+  const rankOf = ({ raw }: Member) =>
+    ['passing', 'warning', 'critical'].indexOf(String(fieldOf(raw, 'Status')));
+  let isPretty = false;
+  for (const text of texts) {
+    const part = splitMembers(text);
+    if (part?.shape !== 'object') return undefined;
+    isPretty ||= part.isPretty;
+    for (const member of part.members) {
+      const known = best.get(member.key);
+      if (known === undefined || rankOf(member) > rankOf(known)) best.set(member.key, member);
+    }
+  }
+  return joinMembers({ shape: 'object', members: [...best.values()], isPretty });
+}
+
+export function fieldOf(json: string, name: string): unknown {
+  const entry = parseJson(json);
+  return isRecord(entry) ? entry[name] : undefined;
 }
 
 /** The first response, with every agent's warning and the settings that any agent could not reload. */
@@ -134,7 +198,7 @@ function mergeSuccesses(responses: readonly UpstreamResponse[]): UpstreamRespons
   return { ...first, headers };
 }
 
-function reframed(
+export function reframed(
   sample: UpstreamResponse | undefined,
   status: number,
   text: string,
@@ -144,95 +208,23 @@ function reframed(
   return { status, headers, body: new TextEncoder().encode(text) };
 }
 
-/** Whether the request selects the health endpoints' plain-text format. */
-function wantsText({ target, headers }: PoolRequest): boolean {
-  if (queryValue(splitTarget(target).query, 'format') === 'text') return true;
-  return (headerOf(headers, 'accept') ?? '').startsWith('text/plain');
-}
-
-/** Health states from best to worst, with their HTTP status codes. */
-const SEVERITY: readonly (readonly [word: string, status: number])[] = [
-  ['passing', 200],
-  ['warning', 429],
-  ['critical', 503],
-  ['maintenance', 503],
-];
-
-function rankOf(word: unknown): number {
-  return SEVERITY.findIndex(([known]) => known === word);
-}
-
-function fieldOf(json: string, name: string): unknown {
-  const entry = parseJson(json);
-  return isRecord(entry) ? entry[name] : undefined;
-}
-
-/**
- * Merges objects keyed by ID. For a duplicate ID the worst `Status` wins, then the first agent.
- *
- * @returns undefined if any text is not a JSON object
- */
-export function mergeObjects(texts: readonly string[]): string | undefined {
-  const best = new Map<string, Member>();
-  let isPretty = false;
-  for (const text of texts) {
-    const part = splitMembers(text);
-    if (part?.shape !== 'object') return undefined;
-    isPretty ||= part.isPretty;
-    for (const member of part.members) {
-      const known = best.get(member.key);
-      const rank = rankOf(fieldOf(member.raw, 'Status'));
-      if (known === undefined || rank > rankOf(fieldOf(known.raw, 'Status'))) best.set(member.key, member);
-    }
-  }
-  return joinMembers({ shape: 'object', members: [...best.values()], isPretty });
-}
-
-interface Health {
-  readonly status: number;
-  readonly reason: string;
-  readonly text: string;
-}
-
-/**
- * Concatenates the instance lists.
- * @param superseded earlier lists, which add only the IDs that `texts` lack
- * @returns undefined if there are no instances
- */
-export function mergeHealth(
-  texts: readonly string[],
-  superseded: readonly string[] = [],
-): Health | undefined {
-  const parts = texts.map(splitMembers);
-  if (!parts.every((part) => part?.shape === 'array')) return undefined;
-  const current = parts.flatMap((part) => part?.members ?? []);
-  const omitted = new Map(
-    superseded.flatMap((text) => splitMembers(text)?.members ?? []).map((each) => [serviceIdOf(each), each]),
+/** A new server that reaches no leader cannot resolve the token. It counts as missing, unless that would leave only "not found". */
+async function withoutUndecided(
+  responses: readonly (UpstreamResponse | undefined)[],
+): Promise<readonly (UpstreamResponse | undefined)[]> {
+  const decided = await Promise.all(
+    responses.map(async (each) => (each && (await isLeadershipLost(each)) ? undefined : each)),
   );
-  if (omitted.size > 0) for (const member of current) omitted.delete(serviceIdOf(member));
-  const members = [...current, ...omitted.values()];
-  const isPretty = parts.some((part) => part?.isPretty);
-  const words = members.map(({ raw }) => fieldOf(raw, 'AggregatedStatus'));
-  return worstOf(words, joinMembers({ shape: 'array', members, isPretty }));
+  return decided.some((each) => each !== undefined && each.status !== 404) ? decided : responses;
 }
 
-function serviceIdOf({ raw }: Member): unknown {
-  const service = fieldOf(raw, 'Service');
-  return isRecord(service) ? service.ID : undefined;
-}
-
-/** Merges `format=text` responses, each of which is a status name. */
-export function mergeHealthText(
-  texts: readonly string[],
-  superseded: readonly string[] = [],
-): Health | undefined {
-  return worstOf([...texts, ...superseded].map((text) => text.trim()));
-}
-
-/** An unknown status counts as critical. */
-function worstOf(words: readonly unknown[], text?: string): Health | undefined {
-  if (words.length === 0) return undefined;
-  const ranks = words.map((word) => (rankOf(word) === -1 ? rankOf('critical') : rankOf(word)));
-  const [reason = '', status = 503] = SEVERITY[Math.max(...ranks)] ?? [];
-  return { status, reason, text: text ?? reason };
+function readableNodes(
+  { tokens }: Context,
+  request: PoolRequest,
+  names: readonly string[],
+): Promise<readonly boolean[]> {
+  const wanted = names
+    .slice(0, MAX_PERMISSIONS)
+    .map((Segment) => ({ Resource: 'node', Access: 'read', Segment }));
+  return tokens.has(request, wanted);
 }

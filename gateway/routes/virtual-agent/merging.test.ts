@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { mergeHealth, mergeHealthText, mergeObjects } from './fan-out.ts';
+import { mergeHealth, mergeHealthText } from './consul/merged-health.ts';
+import { mergeObjects } from './fan-out.ts';
 
 test('objects merge by key; for duplicates the worst status wins, then the first agent', () => {
   const merged = mergeObjects([

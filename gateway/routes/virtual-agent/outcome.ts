@@ -1,9 +1,9 @@
 /** Keeps the outcome of a write truthful, whichever of its lookups, retries, relays and agents fails last. */
 
 import { type Applied, ConsulError } from '../../../shared/errors.ts';
+import { RETRY_AFTER, unreachableText } from '../../../shared/http/virtual-agent.ts';
 import { isInterrupted, isNotApplied, NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
-import { NOT_PLACED } from '../../../shared/model/floating.ts';
-import type { UpstreamResponse } from '../../http/message.ts';
+import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { unknownAdvice } from '../../upstream/retry.ts';
 import { isFailure, settlesEarlierAttempts, unwrappedError } from '../../upstream/retry-rules.ts';
@@ -12,7 +12,7 @@ export interface Outcome {
   readonly response: UpstreamResponse;
   /** What the response tells the caller about the write. */
   readonly applied: Applied | 'yes';
-  /** Another attempt may succeed, because the leader or the service's agent was changing. */
+  /** Another attempt may succeed, because the leader was changing. */
   readonly isTransient: boolean;
 }
 
@@ -21,18 +21,28 @@ export function refusal(response: UpstreamResponse): Outcome {
   return { response, applied: 'no', isTransient: false };
 }
 
+/** The ID is on these agents. It is not retried, because shutdown hooks cannot wait. */
+export function unreachable(
+  request: PoolRequest,
+  subject: string,
+  names: string,
+  isInDoubt: boolean,
+): Outcome {
+  const mayBeApplied = isInDoubt || Boolean(request.effects?.inDoubt);
+  const response = textResponse(503, unreachableText(subject, names, mayBeApplied), RETRY_AFTER);
+  return { response, applied: mayBeApplied ? 'unknown' : 'no', isTransient: false };
+}
+
 /** Classifies an agent's response. Nothing else reads its text, which is all that Consul provides. */
 export function outcomeOf(request: PoolRequest, response: UpstreamResponse): Outcome | Promise<Outcome> {
   if (response.status < 400) return { response, applied: 'yes', isTransient: false };
   if (request.kind.isRead || !isFailure(response)) return refusal(response);
-  return unwrappedError(response).then((text) => failure(request, response, text));
+  return unwrappedError(response).then((text) => failure(response, text));
 }
 
-function failure(request: PoolRequest, response: UpstreamResponse, text: string): Outcome {
+function failure(response: UpstreamResponse, text: string): Outcome {
   if (isInterrupted(text)) return { response, applied: 'unknown', isTransient: true };
-  // The service moved between the lookup and the commit. A key would only replay that refusal.
-  const hasMoved = request.requestId === undefined && text.startsWith(NOT_PLACED);
-  if (hasMoved || isNotApplied(text)) return { response, applied: 'no', isTransient: true };
+  if (isNotApplied(text)) return { response, applied: 'no', isTransient: true };
   // The leader responds with 503 if a heartbeat that it has relayed is not confirmed.
   return { response, applied: response.status === 503 ? 'unknown' : 'no', isTransient: false };
 }

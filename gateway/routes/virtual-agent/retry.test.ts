@@ -1,30 +1,23 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
-import { scopeOf } from '../../http/scope.ts';
+import { kindOf } from '../../http/request-kind.ts';
 import { internalRead } from '../../upstream/request.ts';
-import { internalRequest } from './agents.ts';
 import { outcomeOf } from './outcome.ts';
 import { retrying } from './retry.ts';
 
 const retryOperation = (env, request, attempt) =>
-  retrying({ ...env, settings: { retryDeadlineMs: 1000 } }, { request }, async () =>
+  retrying({ ...env, settings: { retryDeadlineMs: 1000 } }, request, async () =>
     outcomeOf(request, await attempt()),
   );
 
-test('a write is repeated if its service moved before the commit', async () => {
+test('a write is repeated if there was no leader to commit it', async () => {
   const env = simulatedEnv(1);
-  const request = internalRequest(
-    { request: internalRead('/', []), scope: scopeOf('') },
-    'PUT',
-    '/v1/agent/check/register',
-    {},
-  );
+  const request = { ...internalRead('/', []), kind: kindOf('PUT', '/v1/agent/check/register') };
   const responses = [
-    textResponse(500, `rpc error making call: ${NOT_PLACED}: "web" on n1`),
+    textResponse(500, 'rpc error making call: No cluster leader'),
     textResponse(200, ''),
   ];
   const outcome = retryOperation(env, request, async () => responses.shift());

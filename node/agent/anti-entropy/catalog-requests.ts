@@ -240,7 +240,7 @@ export class CatalogRequests {
     const items: Item[] = checks.map(({ CheckID }) => ['check', CheckID]);
     if (record !== undefined) items.push(['service', operation.service]);
     const unsynced = items.flatMap((item) => state.unsynced.get(...item) ?? []);
-    const repeated = fence ? [] : items.filter((item) => this.#isRepeated(...item));
+    const repeated = fence ? [] : items.filter((item) => state.isRepeated(...item));
     const Repeats = repeated.map((item) => itemKey(...item));
     const request: RegisterRequest = {
       ...registerRequest(node, record?.service, checks, withNode, fence),
@@ -253,7 +253,7 @@ export class CatalogRequests {
       const removed = repeated.find((item) => messageOf(error).endsWith(DEREGISTERED + itemKey(...item)));
       if (removed !== undefined && this.#options.onDeregistered) {
         // It may have been registered again in the meantime.
-        if (this.#isRepeated(...removed)) this.#options.onDeregistered(...removed);
+        if (state.isRepeated(...removed)) this.#options.onDeregistered(...removed);
         return this.#write(operation, withNode, call);
       }
       throw error;
@@ -265,13 +265,6 @@ export class CatalogRequests {
       checkIds,
       await this.#restate(request, record.formerToken, call),
     );
-  }
-
-  /** An item from a configuration file is never deregistered, so it always counts as new. */
-  #isRepeated(kind: ItemKind, id: string): boolean {
-    const { state } = this.#options;
-    const record = kind === 'service' ? state.service(id) : state.check(id);
-    return record?.source === 'api' && state.unsynced.get(kind, id) === undefined;
   }
 
   async #deregister(serviceId: string, call: CallOptions): Promise<void> {

@@ -51,6 +51,8 @@ export interface AntiEntropy {
    * rejects.
    */
   pushed(services: readonly string[], checks: readonly string[]): Promise<void>;
+  /** Compares now, and pushes the differences. Never rejects. @returns whether the servers have responded */
+  syncNow(): Promise<boolean>;
   /** Pushes the deferred check outputs of these services now. Resolves like `pushed`. */
   pushOutputs(services: readonly string[]): Promise<void>;
 }
@@ -83,7 +85,7 @@ class SyncDriver implements AntiEntropy {
   #isFlushScheduled = false;
   #probeTimer: Timer | undefined;
   #failingSinceMs: number | undefined;
-  #isComparing = false;
+  #comparison: Promise<void> | undefined;
   #compareAgain = false;
   #timer: Timer | undefined;
   #timerDueMs = Number.POSITIVE_INFINITY;
@@ -147,6 +149,14 @@ class SyncDriver implements AntiEntropy {
     for (const id of checks) this.#core.onCheckTried(id, tried);
     this.#scheduleFlush();
     return promise;
+  }
+
+  async syncNow(): Promise<boolean> {
+    const { state } = this.#options;
+    while (this.#comparison !== undefined) await this.#comparison;
+    await this.#fullSync();
+    if (this.#isReachable) await this.pushed([...state.services().keys()], [...state.checks().keys()]);
+    return this.#isReachable && this.#mayRun();
   }
 
   pushOutputs(services: readonly string[]): Promise<void> {
@@ -318,11 +328,12 @@ class SyncDriver implements AntiEntropy {
 
   async #fullSync(): Promise<void> {
     if (!this.#mayRun()) return;
-    if (this.#isComparing) {
+    if (this.#comparison !== undefined) {
       this.#compareAgain = true;
       return;
     }
-    this.#isComparing = true;
+    const compared = Promise.withResolvers<void>();
+    this.#comparison = compared.promise;
     this.#timer?.cancel();
     this.#timerDueMs = Number.POSITIVE_INFINITY;
     const { env, log, clusterSize, fullSyncIntervalMs } = this.#options;
@@ -347,7 +358,8 @@ class SyncDriver implements AntiEntropy {
           .named('anti_entropy')
           .write(isBrief ? 'WARN' : 'ERROR', 'failed to sync remote state', { error: text });
     }
-    this.#isComparing = false;
+    this.#comparison = undefined;
+    compared.resolve();
     const again = this.#compareAgain;
     this.#compareAgain = false;
     if (this.#isReachable) this.#flush();

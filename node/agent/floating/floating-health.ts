@@ -168,7 +168,9 @@ export class FloatingHealth implements CheckReview {
     if (task.kind === 'sync') return this.#options.syncOutputs(task.service).then(() => passing(''));
     if (task.kind === 'probe') return this.#witness.probe(task.definition, task.isUrgent);
     if (task.kind === 'recheck') return this.recheck(task.service, task.hold) ? passing('') : undefined;
-    return this.heartbeats.run(task);
+    if (task.kind === 'account')
+      return this.#options.account(task).then((isDone) => (isDone ? passing('') : undefined));
+    return task.kind === 'release' ? this.heartbeats.release(task.check) : this.heartbeats.deliver(task);
   }
 
   #onContact(before: Contact | undefined, contact: Contact, error: ConsulError | undefined): void {

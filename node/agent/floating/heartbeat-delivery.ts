@@ -9,12 +9,21 @@ import {
   RELEASE_MS,
 } from '../../../shared/floating/floating-timing.ts';
 import { floatingHeartbeat } from '../../rpc/endpoints.ts';
-import type { HeartbeatSource, RelayedHeartbeat, Task, TaskResult } from '../../rpc/floating-messages.ts';
+import {
+  clipped,
+  type HeartbeatSource,
+  type RelayedHeartbeat,
+  type Task,
+  type TaskResult,
+} from '../../rpc/floating-messages.ts';
 import type { CheckResult } from '../checks/types.ts';
 import type { CrashDetector } from '../crashes/crash-detector.ts';
 import type { HealthOptions } from './health-options.ts';
 import type { HeartbeatRoutes } from './heartbeat-routes.ts';
 import type { LeaderLink } from './leader-link.ts';
+
+type Heartbeat = Task & { readonly kind: 'heartbeat' };
+type Delivered = TaskResult | undefined;
 
 /** Only the attempts of a link's first seconds without a route can still arrive. */
 const MAX_RELAYED_IDS = 50_000;
@@ -82,20 +91,18 @@ export class HeartbeatDelivery {
     }
   }
 
-  /** @returns undefined if this agent does not have the TTL check */
-  run(task: Task & { readonly kind: 'heartbeat' | 'release' }): TaskResult | undefined {
-    const { runner, state } = this.#options.registry();
-    const record = state.floatingCheck(task.check);
-    if (record === undefined || !runner.hasTtl(task.check)) return undefined;
-    if (task.kind === 'heartbeat') this.#applyRelayed(task);
-    else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);
-    const { Status } = record.check;
-    const status = Status === 'passing' || Status === 'warning' ? Status : 'critical';
-    return {
-      status,
-      output: '',
-      ...(task.kind === 'release' && { gateway: this.#routes.gatewayOf(task.check) }),
-    };
+  /** Applies a heartbeat that the leader relays. @returns what the check holds now, or undefined if this agent does not have it */
+  deliver(task: Heartbeat): Delivered | Promise<Delivered> {
+    const placing = this.#options.awaitPlacement(task.check, task.generation ?? 0);
+    return placing ? placing.then(() => this.#deliver(task)) : this.#deliver(task);
+  }
+
+  /** Has the leader route the check's heartbeats during its move. @returns undefined if this agent does not have it */
+  release(checkId: string): TaskResult | undefined {
+    const result = this.#resultOf(checkId);
+    if (result === undefined) return undefined;
+    this.#released.set(checkId, this.#nowMs() + RELEASE_MS);
+    return { status: result.status, output: '', gateway: this.#routes.gatewayOf(checkId) };
   }
 
   /** Released checks may have moved while the leader was unreachable. */
@@ -108,11 +115,23 @@ export class HeartbeatDelivery {
     this.#routes.forget(checkId);
   }
 
-  #applyRelayed({ check: checkId, id, result, source }: Task & { readonly kind: 'heartbeat' }): void {
-    if (this.wasRelayed(checkId, id)) return;
+  #deliver({ check: checkId, id, result, source }: Heartbeat): Delivered | Promise<Delivered> {
+    const before = this.#resultOf(checkId);
+    if (before === undefined || this.wasRelayed(checkId, id)) return before;
     this.#relayed ??= new LruCache(MAX_RELAYED_IDS);
     if (id !== '') this.#relayed.set(`${id} ${checkId}`, true);
     this.apply(checkId, result, source);
+    const after = this.#resultOf(checkId);
+    // The gateway's lists come from the servers, and its caller may read them next.
+    return after?.status === before.status ? after : this.#options.awaitSync(checkId).then(() => after);
+  }
+
+  #resultOf(checkId: string): TaskResult | undefined {
+    const { runner, state } = this.#options.registry();
+    const check = runner.hasTtl(checkId) ? state.floatingCheck(checkId)?.check : undefined;
+    if (check === undefined) return undefined;
+    const { Output: output, Status } = check;
+    return clipped({ status: Status === 'passing' || Status === 'warning' ? Status : 'critical', output });
   }
 
   #nowMs(): number {

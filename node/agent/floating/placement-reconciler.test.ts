@@ -36,7 +36,7 @@ import { createLocalAgent } from '../registrar/local-agent.ts';
 import type { LocalAgent } from '../registrar/types.ts';
 import { CALLER } from '../testing/fake-backend.ts';
 
-const FLOATING = { source: 'api', replaceExistingChecks: false, isFloating: true } as const;
+const FLOATING = { replacesChecks: false };
 const DIRECT = { source: 'api', replaceExistingChecks: false } as const;
 
 let harness: Harness;
@@ -56,7 +56,7 @@ const backend: Backend = {
   readLocal: () => undefined,
   async write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args) {
     // The leader's coordination is tested in test/sim/reachability.
-    if (/Exchange|Heartbeat|Recheck|Drain|HandOver|Gateway|ReportChecks/.test(endpoint.name))
+    if (/Exchange|Decline|Heartbeat|Recheck|Drain|HandOver|Gateway|ReportChecks/.test(endpoint.name))
       throw permissionDenied();
     return harness.write(endpoint, args);
   },
@@ -138,20 +138,20 @@ async function failure(work: Promise<unknown>): Promise<string> {
 
 describe('registering', () => {
   it('commits and applies the service locally before responding', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web']);
     expect(catalog()).toEqual(['n1 alive=critical']);
   });
 
   it('lists placements rarely during a burst, and still takes over a moved service', async () => {
-    await n2.registerService(CALLER, web({ ID: 'a' }), FLOATING);
+    await n2.previousRelease.place(CALLER, web({ ID: 'a' }), FLOATING);
     await settle();
     const read = vi.spyOn(backend, 'read');
     onTestFinished(() => read.mockRestore());
     for (let n = 0; n < 400; n++) {
       if (n === 250)
         harness.write(floatingAssign, { moves: [{ id: 'a', generation: generation(), node: 'n1' }] });
-      await n1.registerService(CALLER, { Name: `host-${n}` }, FLOATING);
+      await n1.previousRelease.place(CALLER, { Name: `host-${n}` }, FLOATING);
       await env.clock.advanceAsync(5);
     }
     expect(n1.services().has('a')).toBe(true);
@@ -161,7 +161,7 @@ describe('registering', () => {
   it('commits results together, and singly while the servers refuse batches', async () => {
     const ids = ['a', 'b', 'c', 'd'];
     for (const ID of ids)
-      await n1.registerService(CALLER, web({ ID, Checks: [ttl({ CheckID: ID })] }), FLOATING);
+      await n1.previousRelease.place(CALLER, web({ ID, Checks: [ttl({ CheckID: ID })] }), FLOATING);
     await settle();
     const commit = backend.write;
     const write = vi.spyOn(backend, 'write');
@@ -185,7 +185,7 @@ describe('registering', () => {
   });
 
   it('writes nothing to the disk, heartbeats included', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'passing', 'well');
     await n1.stop();
     const files = readdirSync(folder, { recursive: true, withFileTypes: true });
@@ -193,34 +193,27 @@ describe('registering', () => {
   });
 
   it('again updates the service and keeps added checks unless they are replaced', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web', Status: 'warning' }));
     await n1.updateTtl(CALLER, 'alive', 'passing', '');
-    await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
+    await n1.previousRelease.place(CALLER, web({ Port: 81 }), FLOATING);
     await settle();
     expect(catalog()).toEqual(['n1 alive=passing more=warning']);
     expect(n1.services().get('web')?.Port).toBe(81);
-    await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true });
+    await n1.previousRelease.place(CALLER, web(), { ...FLOATING, replacesChecks: true });
     await settle();
     expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
   });
 
   it('refuses a claim that only another agent could accept', async () => {
     const script = web({ Checks: [{ CheckID: 'run', Name: 'run', ScriptArgs: ['true'], Interval: 1e9 }] });
-    expect(await failure(n1.registerService(CALLER, script, FLOATING))).toMatch(/Scripts are disabled/);
-    const claim = n1.registerService(CALLER, script, { ...FLOATING, isClaim: true });
+    expect(await failure(n1.previousRelease.place(CALLER, script, FLOATING))).toMatch(/Scripts are disabled/);
+    const claim = n1.previousRelease.place(CALLER, script, { ...FLOATING, isClaim: true });
     expect(await failure(claim)).toMatch(/another agent may have/);
   });
 
-  it('keeps an existing local service local', async () => {
-    await n1.registerService(CALLER, web(), DIRECT);
-    await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
-    expect(harness.value(floatingList, {})).toEqual([]);
-    expect(n1.services().get('web')?.Port).toBe(81);
-  });
-
   it('directly converts a floating service to a local one', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.registerService(CALLER, web({ Port: 81 }), DIRECT);
     await settle();
     expect(harness.value(floatingList, {})).toEqual([]);
@@ -230,14 +223,14 @@ describe('registering', () => {
 
   it('waits until the leader has noticed that the agent is back', async () => {
     harness.write(catalogRegister, registration('n1', { Check: check('serfHealth', 'critical') }));
-    const registered = n1.registerService(CALLER, web(), FLOATING);
+    const registered = n1.previousRelease.place(CALLER, web(), FLOATING);
     await settle();
     harness.write(catalogRegister, registration('n1', { Check: check('serfHealth', 'passing') }));
     await settle();
     await registered;
     expect(catalog()).toEqual(['n1 alive=critical']);
     harness.write(catalogRegister, registration('n2', { Check: check('serfHealth', 'critical') }));
-    const refused = failure(n2.registerService(CALLER, web(), FLOATING));
+    const refused = failure(n2.previousRelease.place(CALLER, web(), FLOATING));
     await env.clock.advanceAsync(6000);
     expect(await refused).toMatch(/is not known to be alive/);
   });
@@ -245,7 +238,7 @@ describe('registering', () => {
 
 describe('moving', () => {
   it('keeps the last status and restarts the TTL', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'warning', 'slow');
     await settle();
     await env.clock.advanceAsync(50_000);
@@ -261,7 +254,7 @@ describe('moving', () => {
   });
 
   it('away and back uses the status reported by the intermediate agent', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'warning', '');
     await settle();
     await move('n2');
@@ -272,7 +265,7 @@ describe('moving', () => {
   });
 
   it('preserves maintenance mode and added checks', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.setServiceMaintenance(CALLER, 'web', true, 'work');
     await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web' }));
     await n1.deregisterCheck(CALLER, 'alive');
@@ -284,7 +277,7 @@ describe('moving', () => {
 
   it('includes the sidecar', async () => {
     const Connect = { SidecarService: { Name: '' } };
-    await n1.registerService(CALLER, web({ Port: 80, Connect }), FLOATING);
+    await n1.previousRelease.place(CALLER, web({ Port: 80, Connect }), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web', 'web-sidecar-proxy']);
     await move('n2');
     expect([[...n1.services().keys()], [...n2.services().keys()]]).toEqual([
@@ -299,7 +292,7 @@ describe('moving', () => {
     await n1.stop();
     n1 = await startAgent('n1', { enableScriptChecks: true });
     const script = ttl({ TTL: 0, ScriptArgs: ['/bin/true'], Interval: 3600e9, Status: 'passing' });
-    await n1.registerService(CALLER, web({ Checks: [script] }), FLOATING);
+    await n1.previousRelease.place(CALLER, web({ Checks: [script] }), FLOATING);
     await move('n2');
     await env.clock.advanceAsync(120_000);
     expect(catalog()).toEqual(['n2 alive=critical']);
@@ -320,7 +313,7 @@ describe('moving', () => {
   });
 
   it("ends when the agent's configuration defines a service with the same ID", async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'passing', '');
     await n1.reloadDefinitions({ services: [web({ Port: 99 })], checks: [] });
     await env.clock.advanceAsync(20_000);
@@ -331,7 +324,7 @@ describe('moving', () => {
 
 describe('restarting', () => {
   it("reloads the agent's placements from the servers", async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'passing', '');
     await settle();
     await n1.stop();
@@ -344,7 +337,7 @@ describe('restarting', () => {
 
 describe('deregistering', () => {
   it('through a gateway removes a service placed on another agent', async () => {
-    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.previousRelease.place(CALLER, web(), FLOATING);
     await expect(n2.deregisterService(CALLER, 'web')).rejects.toThrow('Unknown service ID "web"');
     expect(catalog()).toHaveLength(1);
     await n2.deregisterService(CALLER, 'web', { isFloating: true });
@@ -356,7 +349,7 @@ describe('deregistering', () => {
 
   it('happens to a service that was critical for too long', async () => {
     const checks = [ttl({ TTL: 10e9, DeregisterCriticalServiceAfter: 60e9 })];
-    await n1.registerService(CALLER, web({ Checks: checks }), FLOATING);
+    await n1.previousRelease.place(CALLER, web({ Checks: checks }), FLOATING);
     await env.clock.advanceAsync(15_000);
     expect(catalog()).toEqual(['n1 alive=critical']);
     await env.clock.advanceAsync(110_000);
@@ -375,7 +368,7 @@ describe('a full sync with many placements', () => {
   beforeEach(async () => {
     for (let n = 0; n < MIN_PLACEMENTS; n++) {
       const Checks = [ttl({ CheckID: `c${n}`, TTL: 3600e9, Status: n === 0 ? 'critical' : 'passing' })];
-      await n2.registerService(
+      await n2.previousRelease.place(
         CALLER,
         web({ ID: `s${n}`, Address: '192.0.2.1', Port: 80, Checks }),
         FLOATING,
@@ -428,7 +421,7 @@ describe('a full sync with many placements', () => {
 });
 
 it("accepts a long list that the agent's own writes overtake", async () => {
-  const register = (ID: string) => n2.registerService(CALLER, web({ ID, Checks: [] }), FLOATING);
+  const register = (ID: string) => n2.previousRelease.place(CALLER, web({ ID, Checks: [] }), FLOATING);
   for (let n = 0; n <= MIN_PLACEMENTS; n++) await register(`s${n}`);
   await env.clock.advanceAsync(2000);
   const { read } = backend;
@@ -446,7 +439,7 @@ it("accepts a long list that the agent's own writes overtake", async () => {
 
 it('does not mark the cluster as a successor when a caller creates a service', async () => {
   harness.apply(levelRaised({ level: 7 }));
-  await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true, cas: 0 });
+  await n1.previousRelease.place(CALLER, web(), { ...FLOATING, replacesChecks: true, cas: 0 });
   expect([catalog(), isSuccessor(harness.store.tables)]).toEqual([['n1 alive=critical'], false]);
 });
 
@@ -457,7 +450,7 @@ it('an instance without an address is host-bound only if it has a port, a socket
     { Name: 'port', Port: 80 },
     { Name: 'socket', SocketPath: '/run/a.sock' },
   ])
-    await n1.registerService(CALLER, definition, FLOATING);
+    await n1.previousRelease.place(CALLER, definition, FLOATING);
   await n1.setServiceMaintenance(CALLER, 'blackbox', true, '');
   await settle();
   const { value } = await backend.read(floatingHostBound, {}, {});

@@ -1,11 +1,11 @@
 /**
  * Reconciles the agent with the floating services placed on it, and commits API changes to them.
  *
- * A new generation does not mean a registration, since patches and maintenance raise it too. The assigned agent therefore
- * renews the checks when it commits the write. A registration that another agent relays leaves its index in the placement's
- * `renewals`.
+ * A new generation does not mean a registration, since patches and maintenance raise it too. A registration leaves its index
+ * in the placement's `renewals`, unless this agent has committed it.
  */
 
+import { resultWithin } from '../../../shared/async/result-within.ts';
 import { keyRefusalIn } from '../../../shared/catalog/meta-keys.ts';
 import { type Env, sleep } from '../../../shared/env.ts';
 import {
@@ -18,6 +18,7 @@ import {
 import { BURST_DEBOUNCE_MS } from '../../../shared/floating/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import type { ItemKind } from '../../../shared/model/final-removals.ts';
 import {
   AGENT_NOT_ALIVE,
   type FloatingCheck,
@@ -31,16 +32,20 @@ import {
   type PlacedService,
 } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
+import { maintenanceCheck } from '../../definitions/maintenance.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { follow } from '../../lib/follow.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
+import { isBelowLevel } from '../../rpc/call-level.ts';
 import {
   catalogHolders,
   floatingChecks,
+  floatingDecline,
   floatingDeregister,
   floatingGet,
   floatingPatch,
 } from '../../rpc/endpoints.ts';
+import type { OwnChange } from '../../rpc/virtual-agent-messages.ts';
 import {
   isDenied,
   isNameReserved,
@@ -49,8 +54,8 @@ import {
   withAnyToken,
 } from '../anti-entropy/messages.ts';
 import type { LocalState, ServiceRecord } from '../local/local-state.ts';
-import { maintenanceCheck } from '../local/maintenance.ts';
 import type { Manifest } from '../manifest/manifest.ts';
+import { PlacementProgress } from '../previous-release/placement-progress.ts';
 import {
   applyPlacement,
   isOrphan,
@@ -61,7 +66,6 @@ import {
 import { orphanFile } from './orphan-file.ts';
 import { Orphans, type OrphansOptions } from './orphans.ts';
 import { PlacementCache } from './placement-cache.ts';
-import { PlacementProgress } from './placement-progress.ts';
 import { type Listing, PlacementReader } from './placement-reader.ts';
 import { PlacementWriter } from './placement-writer.ts';
 
@@ -77,6 +81,10 @@ export interface PlacementReconcilerOptions
   readonly agentToken: () => string;
   readonly defaultToken: () => string;
   readonly fileToken?: (() => string) | undefined;
+  /** The catalog has room again for an own service. */
+  readonly onDeclined?: () => void;
+  /** Called with the gateway through which a service has been registered. */
+  readonly onRegistered?: (id: string, gateway: string) => void;
 }
 
 type Credentials = Pick<AgentCaller, 'token' | 'address' | 'requestId' | 'needsUniqueChecks'>;
@@ -92,6 +100,8 @@ const DEBOUNCE_MS = 100;
 /** After this many of the agent's own writes between two lists, the next one would mostly repeat its writes. */
 const BURST_WRITES = 8;
 const FETCH_BATCH_SIZE = 256;
+/** Below the time after which a gateway or the leader gives up on a heartbeat. */
+const REACH_MS = 1000;
 /** How long a registration waits for the leader to notice that this agent is back. */
 const REVIVAL_MS = 5000;
 const REVIVAL_PAUSE_MS = 250;
@@ -108,6 +118,8 @@ export class PlacementReconciler {
   readonly #placements = new PlacementCache();
   readonly #reader: PlacementReader;
   readonly #writer: PlacementWriter;
+  /** By ID: the `since` of the placements that the last reload has registered over. */
+  #replacedByFiles: ReadonlyMap<string, number> = new Map();
   /** The number of writes that this agent has committed. */
   #writes = 0;
   #refreshing: Promise<void> | undefined;
@@ -174,6 +186,30 @@ export class PlacementReconciler {
     this.orphans.stop();
     this.#watch.abort();
     this.#controller.abort();
+  }
+
+  /** Applies what the leader has done at this agent's request, without waiting for the watch. Never rejects. */
+  async changed({ id, index, placement }: OwnChange): Promise<void> {
+    if (placement !== undefined) return this.#placed(placement, []);
+    this.#writes++;
+    if (this.#placements.removed(id, index)) this.#remove(id);
+  }
+
+  /** Makes one bounded attempt to apply the generation that a request presupposes. Never rejects. */
+  reach(kind: ItemKind, id: string, generation: number): Promise<void> | undefined {
+    const { env, registry } = this.#options;
+    const service = kind === 'service' ? registry.state.service(id) : registry.state.serviceOfCheck(id);
+    if ((service?.floating?.generation ?? 0) >= generation) return undefined;
+    return resultWithin(env.clock, this.refresh(), REACH_MS, undefined);
+  }
+
+  /** A file's definition is a direct registration, so it makes a running floating service agent-local. */
+  reloading(reload: () => void): void {
+    const { state } = this.#options.registry;
+    const before = [...state.placements()];
+    reload();
+    const replaced = before.filter(({ id }) => state.placement(id) === undefined);
+    this.#replacedByFiles = new Map(replaced.map(({ id, since }) => [id, since]));
   }
 
   /** Resolves once the placement is committed and applied locally. Rejects with a ConsulError. */
@@ -420,24 +456,41 @@ export class PlacementReconciler {
     }
     if (known === undefined) log.info('floating service placed on this agent', { service: placed.id });
     applyPlacement(this.#options, placed);
+    if (placed.gateway !== undefined) this.#options.onRegistered?.(placed.id, placed.gateway);
   }
 
-  /** The agent's own service with this ID replaces the placement if its token allows that, and yields otherwise. */
+  /** Another agent takes the placement. If none can, the later registration replaces the earlier, if its token allows that. */
   async #resolveIdConflict(placed: PlacedService, own: ServiceRecord): Promise<void> {
-    const { backend, fileToken, log, registry } = this.#options;
+    const { backend, fileToken, log, onDeclined, registry } = this.#options;
     const { id, generation } = placed;
     const token = own.token || (own.source === 'file' ? (fileToken?.() ?? '') : '');
     try {
-      await backend.write(floatingDeregister, { id, generation, release: true }, this.#call(token));
-    } catch (error) {
-      const fields = { service: id, error: toConsulError(error).message };
-      if (!isDenied(error) || registry.state.service(own.service.ID) !== own) {
-        log.warn('failed to release floating service', fields);
+      if (this.#replacedByFiles.get(id) !== placed.since && (await this.#decline(placed)))
+        return onDeclined?.();
+      if (!registry.state.isRepeated('service', own.service.ID)) {
+        await backend.write(floatingDeregister, { id, generation, release: true }, this.#call(token));
         return;
       }
-      log.warn('removing local service whose ID belongs to a floating service', fields);
-      registry.forgetService(own.service.ID);
-      this.#apply(placed);
+    } catch (error) {
+      if (!isDenied(error)) {
+        log.warn('failed to release floating service', { service: id, error: toConsulError(error).message });
+        return;
+      }
+    }
+    if (registry.state.service(own.service.ID) !== own) return;
+    log.warn('removing local service whose ID belongs to a floating service', { service: id });
+    registry.forgetService(own.service.ID);
+    this.#apply(placed);
+  }
+
+  /** @returns whether the placement has left this agent */
+  async #decline({ generation, id, node }: FloatingPlace): Promise<boolean> {
+    const { agentToken, backend } = this.#options;
+    try {
+      return await backend.write(floatingDecline, { id, generation, node }, this.#call(agentToken()));
+    } catch (error) {
+      if (isBelowLevel(error) || isDenied(error)) return false;
+      throw error;
     }
   }
 

@@ -1,5 +1,5 @@
 import { badRequest, messageOf } from '../../../shared/errors.ts';
-import { AMBIGUOUS_WRITE } from '../../../shared/model/ambiguous-writes.ts';
+import { AMBIGUOUS_WRITE } from '../../../shared/instances/ambiguous-writes.ts';
 import type {
   FloatingCheckChange,
   FloatingDeregistration,

@@ -2,10 +2,10 @@
 
 import { basename } from 'node:path';
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES } from '../../../shared/model/catalog.ts';
+import { NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../../definitions/maintenance.ts';
 import { fileNameOf } from '../../definitions/registration.ts';
 import type { Label } from '../manifest/format.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from './local-state.ts';
-import { NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
 
 const PLACEHOLDER_TYPE = 'damaged';
 const MAX_NUMBERED_CHECKS = 16;

@@ -3,12 +3,13 @@
  */
 
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
-import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import { isNewReason } from '../../../shared/health/reason-key.ts';
 import { targetOf } from '../../../shared/instances/check-targets.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
+import type { ItemKind } from '../../../shared/model/final-removals.ts';
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
+import { maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { PendingCallers } from './pending-callers.ts';
 import { isSameService } from './same.ts';
@@ -201,6 +202,12 @@ export class LocalState {
   serviceOfCheck(checkId: string): ServiceRecord | undefined {
     const check = this.#checks.get(checkId);
     return check === undefined ? undefined : this.#serviceRecords.get(check.ServiceID);
+  }
+
+  /** Whether the servers have acknowledged this registration before. An item from a configuration file always counts as new. */
+  isRepeated(kind: ItemKind, id: string): boolean {
+    const record = kind === 'service' ? this.service(id) : this.check(id);
+    return record?.source === 'api' && this.unsynced.get(kind, id) === undefined;
   }
 
   /** Undefined unless the check belongs to a floating service. */
@@ -434,8 +441,7 @@ function isSameList(a: readonly string[] | null, b: readonly string[] | null): b
   return left.length === right.length && left.every((item, at) => item === right[at]);
 }
 
-export function unknownId(what: 'service' | 'check', id: string): ConsulError {
-  return notFound(
-    `Unknown ${what} ID ${JSON.stringify(id)}. Ensure that the ${what} ID is passed, not the ${what} name.`,
-  );
+/** The time at which a maintenance check ends. A check with a definition gets its output from outside, whatever its ID. */
+export function endOf(record: CheckRecord | undefined): string | undefined {
+  return record?.definition === undefined ? maintenanceEndOf(record?.check) : undefined;
 }

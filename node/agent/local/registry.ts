@@ -21,8 +21,13 @@ import {
   prepareContext,
   prepareFileDefinitions,
 } from './file-definitions.ts';
-import { type CheckRecord, type LocalPlacement, LocalState, type ServiceRecord } from './local-state.ts';
-import { endOf } from './maintenance.ts';
+import {
+  type CheckRecord,
+  endOf,
+  type LocalPlacement,
+  LocalState,
+  type ServiceRecord,
+} from './local-state.ts';
 import type { TtlState } from './persisted-form.ts';
 import { createPersistence, NO_PERSISTENCE, type Persisted, type Persistence } from './persistence.ts';
 import type { Definitions, LocalAgentOptions } from './types.ts';

@@ -21,8 +21,6 @@ export interface LocalAgentOptions extends Config {
   readonly manifest?: Manifest | undefined;
   /** LAN members, ≥ 1: scales the anti-entropy and coordinate intervals. */
   readonly clusterSize: () => number;
-  /** Whether any known server has `extended_meta_keys`. */
-  readonly serversAllowMetaKeys?: (() => boolean) | undefined;
   /** Called when the servers start or stop refusing this agent's catalog updates. */
   readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
   /** Called when a catalog update has reached no server for some seconds, and when that ends. */

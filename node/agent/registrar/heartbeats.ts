@@ -1,13 +1,12 @@
 /** Delivers TTL updates and rechecks to this agent's checks, or through the leader to a floating service's agent. */
 
-import { refused } from '../../../shared/errors.ts';
+import { refused, unknownId } from '../../../shared/errors.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { floatingRecheck } from '../../rpc/endpoints.ts';
 import type { HeartbeatSource, HoldEvent } from '../../rpc/floating-messages.ts';
 import type { FloatingHealth } from '../floating/floating-health.ts';
 import { isPlaceholder } from '../local/damaged-checks.ts';
-import { unknownId } from '../local/local-state.ts';
 import type { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 import type { LocalAgent } from './types.ts';

@@ -1,18 +1,21 @@
 /** Assembles the parts that manage the agent's services and checks, and starts and stops them. */
 
+import { resultWithin } from '../../../shared/async/result-within.ts';
+import { unknownId } from '../../../shared/errors.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { maintenanceEndOf, STAYS_WITHOUT_END } from '../../../shared/model/timed-maintenance.ts';
+import { NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../../definitions/maintenance.ts';
 import { startCoordinateSender } from '../anti-entropy/coordinates.ts';
 import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { FloatingHealth } from '../floating/floating-health.ts';
 import { gatewayReports } from '../floating/gateway-reports.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
-import { unknownId } from '../local/local-state.ts';
-import { NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
 import { ownDefinition } from '../local/own-definition.ts';
 import { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
+import { placingServices } from '../previous-release/place-service.ts';
+import { Absence } from './absence.ts';
 import { createHeartbeats } from './heartbeats.ts';
 import { startMaintenanceExpiry } from './maintenance-expiry.ts';
 import { MaintenanceMode } from './maintenance-mode.ts';
@@ -23,6 +26,8 @@ import type { LocalAgent } from './types.ts';
 
 /** Delay before the first coordinate update in dev mode. Other agents wait the regular interval. */
 const DEV_COORDINATE_DELAY_MS = 100;
+/** A heartbeat waits this long for its new status to reach the catalog. It succeeds without servers too. */
+const STATUS_SYNC_MS = 500;
 
 export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
   const { env, log, nodeName } = options;
@@ -31,12 +36,17 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
   let stopExpiry: (() => void) | undefined;
   let stopCoordinates: (() => void) | undefined;
 
+  const awaitSync = (checkId: string): Promise<void> =>
+    resultWithin(env.clock, sync.pushed([], [checkId]), STATUS_SYNC_MS, undefined);
   const health: FloatingHealth = new FloatingHealth({
     ...options,
     registry: () => registry,
     remove: (checkId) => void reaper.reap(checkId),
     syncOutputs: (id) => sync.pushOutputs(state.placedIds(id)),
     refresh: () => void reconciler.refresh(),
+    awaitPlacement: (checkId, generation) => reconciler.reach('check', checkId, generation),
+    awaitSync,
+    account: (task) => absence.account(task),
   });
   const registry = new Registry(options, health);
   const { state } = registry;
@@ -74,27 +84,29 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     beforeCheck: (checkId) => maintenance.beforeSync(checkId),
     onMisplaced: () => void reconciler.refresh(),
     onAcknowledged: (item) => registry.acknowledge(item),
-    onDeregistered(kind, id) {
-      log.info(`dropping a ${kind} that was deregistered while this agent was absent`, { [kind]: id });
-      const removal = kind === 'service' ? removeService(id) : removeCheck(id);
-      // The registrar logs a file that it cannot remove, and the servers refuse the item again after a restart.
-      removal.catch(() => {});
-    },
+    onDeregistered: (kind, id) => absence.drop(kind, id),
     onEditSynced: (...edit) => registry.finishEdit(...edit),
   });
-  const reconciler = new PlacementReconciler({
+  const absence: Absence = new Absence({
+    ...options,
+    state,
+    remove: (kind, id) => (kind === 'service' ? removeService(id) : removeCheck(id)),
+    sync: () => sync.syncNow(),
+  });
+  const reconciler: PlacementReconciler = new PlacementReconciler({
     ...options,
     registry,
     node: () => node,
     agentToken: options.agentToken ?? (() => ''),
     defaultToken: options.defaultToken ?? (() => ''),
+    onDeclined: () => void sync.syncNow(),
+    onRegistered: (id, gateway) => health.waits.registered(id, gateway),
   });
   const { addMaintenance, reapService, removeCheck, removeService, ...registrar } = createRegistrar({
     ...options,
     registry,
     sync: { pushed: (...ids) => sync.pushed(...ids).then(() => registry.saveUnsynced(...ids)) },
     reconciler,
-    health,
   });
 
   return {
@@ -125,7 +137,13 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       await registry.persistence.close();
     },
 
-    placements: reconciler.progress,
+    previousRelease: {
+      place: placingServices({ registry, nodeName, reconciler, health }),
+      progress: reconciler.progress,
+    },
+    placementChanged: (change) => reconciler.changed(change),
+    awaitPlacement: (...wanted) => reconciler.reach(...wanted),
+    awaitSync,
     services: () => state.services(),
     checks: () => state.checks(),
     ownDefinition: (serviceId) => ownDefinition(state, nodeName, serviceId),
@@ -161,7 +179,8 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       );
     },
 
-    reloadDefinitions: async (definitions) => registry.replaceFileDefinitions(definitions, undefined),
+    reloadDefinitions: async (definitions) =>
+      reconciler.reloading(() => registry.replaceFileDefinitions(definitions, undefined)),
     setDiscardCheckOutput: (discard) => registry.setDiscardOutput(discard),
     setHostFloatingServices: (hosts) => maintenance.setHostFloatingServices(hosts),
     nodeMeta: () => node.nodeMeta,

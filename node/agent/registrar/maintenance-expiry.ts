@@ -3,8 +3,9 @@
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { serviceMaintenanceId } from '../../definitions/maintenance.ts';
 import type { LocalState } from '../local/local-state.ts';
-import { endOf, serviceMaintenanceId } from '../local/maintenance.ts';
+import { endOf } from '../local/local-state.ts';
 
 /** The end is a wall-clock time, which a timer would miss after a suspension or a correction of the clock. */
 const POLL_MS = 1000;

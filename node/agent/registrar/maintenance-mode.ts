@@ -4,9 +4,14 @@ import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { parseRequestId } from '../../../shared/http/request-id.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { endFields } from '../../../shared/model/timed-maintenance.ts';
+import {
+  maintenanceCheck,
+  NODE_MAINTENANCE_ID,
+  serviceMaintenanceId,
+} from '../../definitions/maintenance.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { LocalState } from '../local/local-state.ts';
-import { endOf, maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from '../local/maintenance.ts';
+import { endOf } from '../local/local-state.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 
 const MAX_REMEMBERED_REQUESTS = 1024;

@@ -1,14 +1,7 @@
 /** Registers and removes services and checks: the agent's own in its registry, floating ones through the servers. */
 
-import {
-  type AdmitsKey,
-  ANY_KEY,
-  extendedKeys,
-  hasNewKey,
-  keysHeldBy,
-  NO_KEY,
-} from '../../../shared/catalog/meta-keys.ts';
-import { ConsulError, messageOf, refused } from '../../../shared/errors.ts';
+import { type AdmitsKey, ANY_KEY, keysHeldBy } from '../../../shared/catalog/meta-keys.ts';
+import { ConsulError, messageOf, unknownId } from '../../../shared/errors.ts';
 import { movedCheck } from '../../../shared/instances/check-targets.ts';
 import { unmanagedReason } from '../../../shared/instances/unmanaged.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
@@ -17,37 +10,33 @@ import type {
   DefinitionSource,
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
-import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
-import { type PreparedService, prepareCheck, prepareService } from '../../definitions/prepare.ts';
+import { serviceMaintenanceId } from '../../definitions/maintenance.ts';
+import { prepareCheck, prepareService } from '../../definitions/prepare.ts';
 import { type BuiltCheck, serviceIdOf } from '../../definitions/registration.ts';
 import { sidecarIdOf } from '../../definitions/sidecar.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
-import { catalogHolders, floatingInventory } from '../../rpc/endpoints.ts';
+import { floatingInventory } from '../../rpc/endpoints.ts';
 import { requireInstanceFits } from '../../state/catalog/instance-size.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
-import type { FloatingHealth } from '../floating/floating-health.ts';
 import type { PlacementReconciler } from '../floating/placement-reconciler.ts';
+import { authorizeRegistration } from '../local/authorization.ts';
 import { withFormerTokens } from '../local/edit-tokens.ts';
-import { unknownId } from '../local/local-state.ts';
-import { serviceMaintenanceId } from '../local/maintenance.ts';
 import { ownDefinition, requireVersion } from '../local/own-definition.ts';
 import type { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
-import { authorizeRegistration } from './authorization.ts';
 import type { DeregisterServiceOptions, LocalAgent, RegisterServiceOptions } from './types.ts';
 
 export interface RegistrarOptions
   extends Pick<
     LocalAgentOptions,
-    'agentToken' | 'backend' | 'datacenter' | 'extendedMetaKeys' | 'log' | 'nodeName' | 'serversAllowMetaKeys'
+    'agentToken' | 'backend' | 'datacenter' | 'extendedMetaKeys' | 'log' | 'nodeName'
   > {
   readonly registry: Registry;
   readonly sync: Pick<AntiEntropy, 'pushed'>;
   readonly reconciler: PlacementReconciler;
-  readonly health: Pick<FloatingHealth, 'isSupported' | 'waits'>;
 }
 
 type Requester = Pick<AgentCaller, 'token' | 'address'>;
@@ -84,11 +73,9 @@ export function createRegistrar({
   extendedMetaKeys,
   log,
   nodeName,
-  serversAllowMetaKeys,
   registry,
   sync,
   reconciler,
-  health,
 }: RegistrarOptions): Registrar {
   return {
     isFloating,
@@ -107,40 +94,7 @@ export function createRegistrar({
     return registry.state.service(serviceId)?.floating !== undefined;
   }
 
-  /**
-   * The leader decides about a floating service's extended keys. If the registration fails while no server has the setting,
-   * a new key is the reported fault, because Consul checks it before most others and needs no leader for that.
-   */
   async function registerService(
-    caller: AgentCaller,
-    definition: ServiceDefinition,
-    options: RegisterServiceOptions,
-  ): Promise<void> {
-    try {
-      await register(caller, definition, options);
-    } catch (error) {
-      // A conditional registration may be an undo, which brings back keys.
-      const isPlain = options.isFloating === true && options.cas === undefined;
-      if (isPlain && extendedKeys(definition.Meta).length > 0 && serversAllowMetaKeys?.() === false) {
-        const isHeld = await floatingKeys(serviceIdOf(definition), caller);
-        if (hasNewKey(definition.Meta, isHeld)) prepare(definition, options, () => isHeld);
-      }
-      throw error;
-    }
-  }
-
-  /** Admits the keys that a floating service may already have. */
-  async function floatingKeys(id: string, { token }: AgentCaller): Promise<AdmitsKey> {
-    if (registry.state.service(id) !== undefined) return isFloating(id) ? heldKeys(id) : ANY_KEY;
-    const options = { datacenter, token, consistency: 'stale' } as const;
-    return backend.read(catalogHolders, { kind: 'service', id }, options).then(
-      ({ value }) => (value.Carrier === null ? NO_KEY : ANY_KEY),
-      // A failed lookup leaves the registration's own error in place.
-      () => ANY_KEY,
-    );
-  }
-
-  async function register(
     caller: AgentCaller,
     definition: ServiceDefinition,
     options: RegisterServiceOptions,
@@ -148,10 +102,8 @@ export function createRegistrar({
     const mainId = serviceIdOf(definition);
     const { cas } = options;
     const placement = registry.state.service(mainId)?.floating;
-    const floats =
-      (options.isFloating === true || cas !== undefined) &&
-      (placement !== undefined || registry.state.service(mainId) === undefined);
-    const prepared = prepare(definition, options, () => (floats ? ANY_KEY : ownAdmission(mainId)));
+    const context = { ...registry.prepareContext(), admitsMetaKey: admission(mainId) };
+    const prepared = prepareService(definition, options.source, context);
     for (const { checks, isSidecar, service } of prepared)
       authorizeRegistration(
         (isSidecar && options.sidecarCaller) || caller,
@@ -163,18 +115,6 @@ export function createRegistrar({
     // A file must not keep the agent from starting. The servers refuse its service, which is logged.
     for (const { checks, service } of options.source === 'file' ? [] : prepared)
       requireFits(service, checks, options.replaceExistingChecks);
-    if (floats) {
-      // A new service has no checks to replace, and the servers take that combination for the offer of an orphan.
-      const replacesChecks = options.replaceExistingChecks && cas !== 0;
-      await reconciler.register(floatingParts(prepared), replacesChecks, caller, {
-        cas,
-        stays: options.isRelayed === true && health.isSupported,
-        isClaim: options.isClaim === true,
-      });
-      return health.waits.registered(mainId, options.gateway ?? '');
-    }
-    // Another agent may have the ID too, and take precedence.
-    if (options.isClaim === true) throw refused(CLAIM_REFUSED.text);
     if (cas !== undefined) requireVersion(ownDefinition(registry.state, nodeName, mainId), cas);
     // A direct registration converts a floating service to a local one. The release may remove its checks from the agent.
     const maintenance = placement && registry.state.check(serviceMaintenanceId(mainId));
@@ -226,26 +166,12 @@ export function createRegistrar({
     requireInstanceFits(before, { service, checks: checks.map(({ check }) => check) }, replacesChecks);
   }
 
-  function prepare(
-    definition: ServiceDefinition,
-    { source, isClaim }: RegisterServiceOptions,
-    admission: () => AdmitsKey,
-  ): readonly PreparedService[] {
-    try {
-      return prepareService(definition, source, { ...registry.prepareContext(), admitsMetaKey: admission() });
-    } catch (error) {
-      // The service's owner may accept what this agent's settings forbid, such as a script check.
-      throw isClaim === true ? refused(CLAIM_REFUSED.text) : error;
-    }
-  }
-
-  function heldKeys(id: string): AdmitsKey {
+  /** A service keeps the extended keys that it has. */
+  function admission(id: string): AdmitsKey {
     const services = registry.state.services();
-    return keysHeldBy(services.get(id)?.Meta, services.get(sidecarIdOf(id))?.Meta);
-  }
-
-  function ownAdmission(id: string): AdmitsKey {
-    return extendedMetaKeys ? ANY_KEY : heldKeys(id);
+    return extendedMetaKeys
+      ? ANY_KEY
+      : keysHeldBy(services.get(id)?.Meta, services.get(sidecarIdOf(id))?.Meta);
   }
 
   /** Only moved checks restart, so that a patch renews no TTL. */
@@ -256,12 +182,7 @@ export function createRegistrar({
     const before = state.service(id);
     if (before === undefined || before.floating !== undefined) {
       if (await reconciler.patch(update, caller)) return;
-      if (!isFloating(id)) throw unknownId('service', id);
-      throw new ConsulError(
-        'conflict',
-        409,
-        'The agent has the service, but the servers do not. Register it again.',
-      );
+      throw unknownId('service', id);
     }
     authorizeRegistration(caller, nodeName, state, [before.service], []);
     const Definition = { ID: id, Name: before.service.Service, Meta: before.service.Meta ?? {} };
@@ -272,7 +193,7 @@ export function createRegistrar({
       before.service,
       update,
       state.service(sidecarIdOf(id))?.isSidecar === true,
-      ownAdmission(id),
+      admission(id),
     );
     const service = updatedService(before.service, update);
     requireFits(service, []);
@@ -444,13 +365,4 @@ export function createRegistrar({
     registry.state.reaped.set(serviceId, true);
     await removeService(serviceId, { token: '' });
   }
-}
-
-function floatingParts(prepared: readonly PreparedService[]): FloatingPart[] {
-  return prepared.map(({ service, token, isSidecar, checks }) => ({
-    service,
-    token,
-    isSidecar,
-    checks: [...checks],
-  }));
 }

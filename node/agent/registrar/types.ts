@@ -8,21 +8,14 @@ import type {
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { Caller } from '../../acl/caller.ts';
 import type { AgentCaller, LocalOperations } from '../../http/agent-api.ts';
-import type { PlacementProgress } from '../floating/placement-progress.ts';
 import type { Definitions } from '../local/types.ts';
+import type { PlaceService } from '../previous-release/place-service.ts';
+import type { PlacementProgress } from '../previous-release/placement-progress.ts';
 
 export interface RegisterServiceOptions {
   readonly source: DefinitionSource;
   readonly replaceExistingChecks: boolean;
-  /** Register as a cluster-owned service placed on this agent. An existing local service stays local. */
-  readonly isFloating?: boolean | undefined;
-  /** A gateway cannot reach the floating service's agent. The service stays there. */
-  readonly isRelayed?: boolean | undefined;
-  /** Refused with `CLAIM_REFUSED` unless the service is new, or floating on this agent alone. */
-  readonly isClaim?: boolean | undefined;
-  /** The gateway that delivered the registration, and may deliver the first heartbeat. */
-  readonly gateway?: string | undefined;
-  /** The expected version, or 0 if the service must not exist. Implies `isFloating` and keeps maintenance mode. */
+  /** The expected version. Keeps maintenance mode. */
   readonly cas?: number | undefined;
   /** An existing service keeps its token, if that may still write it. */
   readonly isEdit?: boolean | undefined;
@@ -57,10 +50,10 @@ export interface LocalAgent extends LocalOperations {
   /** Stops checks, timers and pushes; resolves when everything pending is on disk. */
   stop(): Promise<void>;
 
-  readonly placements: Pick<PlacementProgress, 'indexes' | 'catchUp'>;
+  readonly previousRelease: { readonly place: PlaceService; readonly progress: PlacementProgress };
 
   /**
-   * Resolves once persisted and synced, or committed if floating. A failed sync is only logged.
+   * Resolves once persisted and synced. A failed sync is only logged.
    * @throws ConsulError, leaving the state unchanged
    */
   registerService(

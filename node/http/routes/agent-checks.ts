@@ -1,8 +1,9 @@
-/** `/v1/agent/checks`, `/v1/agent/check/*`: the agent's own checks. */
+/** `/v1/agent/checks`, `/v1/agent/check/*`: the checks of this agent, or of the virtual agent. */
 
 import { unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
+import { GENERATION_HEADER, ISOLATED_HEADER, NEW_OUTPUT_HEADER } from '../../../shared/http/virtual-agent.ts';
 import { checkMistakes, durationRefusal } from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
@@ -15,21 +16,23 @@ import type { HttpRequest } from '../request.ts';
 import { isHiddenFromGateway, namesOf, withToken } from './agent-services.ts';
 import {
   agentOf,
+  awaitPlacement,
   decodeBody,
   done,
   gatewayOf,
-  mergeable,
   sourceAddress,
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
-import { admittedCheck } from './right-machine.ts';
+import { isVirtual, locate, replyOf, writeAtLeader, writeFloating } from './virtual-agent.ts';
+import { allChecks } from './virtual-agent-reads.ts';
 
-/** Makes a gateway relay the heartbeat too. */
-const ISOLATED: Reply = { ...EMPTY_OK, headers: ['X-Proconsul-Isolated', '1'] };
+/** These make a gateway relay the heartbeat too. */
+const ISOLATED: Reply = { ...EMPTY_OK, headers: [ISOLATED_HEADER, '1'] };
+const NEW_OUTPUT: Reply = { ...EMPTY_OK, headers: [NEW_OUTPUT_HEADER, '1'] };
 
 export const agentCheckHandlers = withoutNamespaces({
-  agentChecks: mergeable(list),
+  agentChecks: (request) => agentOf(request).previousRelease.list(request, () => list(request)),
   agentCheckRegister: register,
   agentCheckDeregister: deregister,
   agentCheckPass: (request) => report(request, 'passing'),
@@ -41,10 +44,13 @@ export const agentCheckHandlers = withoutNamespaces({
 async function list(request: HttpRequest): Promise<Reply> {
   // Here, and only here, Consul reports a bad selector without the usual prefix.
   const filter = compileFilter(HealthCheck, request.query.text('filter'), '');
-  const listed = [...agentOf(request).checks().values()].filter(
-    (check) => !isHiddenFromGateway(request, check.ServiceID),
-  );
-  const { headers, items } = await filterByAcl(request, 'agentChecks', listed);
+  const own = () =>
+    [...agentOf(request).checks().values()].filter(
+      ({ ServiceID }) => !isHiddenFromGateway(request, ServiceID),
+    );
+  const { headers, items } = await (isVirtual(request)
+    ? allChecks(request)
+    : filterByAcl(request, 'agentChecks', own()));
   const matching = await runInTurns(matchingItems(filter, items));
   const shown = matching.map((check): [string, unknown] => [check.CheckID, agentCheck(check)]);
   return jsonReply(inKeyOrder(shown), request.isPretty, headers);
@@ -53,21 +59,25 @@ async function list(request: HttpRequest): Promise<Reply> {
 async function register(request: HttpRequest): Promise<Reply> {
   const { ID: CheckID, ...definition } = await decodeBody(request, CheckRegistration);
   requireAddressable(CheckID ?? definition.Name);
-  const check = { ...(CheckID !== undefined && { CheckID }), ...definition };
+  const check = withToken({ ...(CheckID !== undefined && { CheckID }), ...definition }, request);
   const { ServiceID: serviceId = '' } = definition;
+  const agent = agentOf(request);
+  const mayFloat = isVirtual(request) || agent.isFloating(serviceId);
+  const refusal = (mayFloat || request.isFromGateway) && durationRefusal({ Check: check });
+  if (refusal) throw badRequest(refusal);
+  if (isVirtual(request)) return writeAtLeader(request, { kind: 'add-check', check });
   const caller = await permitWrite(request, 'agentCheckRegister', () =>
     serviceId === '' ? [''] : namesOf(request, serviceId),
   );
-  const agent = agentOf(request);
-  const service = agent.services().get(serviceId);
-  const floats = service !== undefined && agent.isFloating(service.ID);
-  const refusal = (floats || request.isFromGateway) && durationRefusal({ Check: check });
-  if (refusal) throw badRequest(refusal);
-  const placed = floats ? await admittedCheck(request, service, check) : check;
-  return done(agent.registerCheck(caller, withToken(placed, request)), checkMistakes(check));
+  if (agent.isFloating(serviceId))
+    return writeFloating(request, { kind: 'add-check', check }, (previous) =>
+      previous.addCheck(request, caller, check),
+    );
+  return done(agent.registerCheck(caller, check), checkMistakes(check));
 }
 
 async function deregister(request: HttpRequest): Promise<Reply> {
+  if (isVirtual(request)) return writeAtLeader(request, { kind: 'remove-check', id: request.rest });
   const caller = await permitWrite(request, 'agentCheckDeregister', () => ownersOf(request, request.rest));
   const serviceId = agentOf(request).checks().get(request.rest)?.ServiceID ?? '';
   if (isHiddenFromGateway(request, serviceId)) throw unknownNomadId('check', request.rest);
@@ -88,6 +98,8 @@ async function report(
   status: CheckStatus,
   output = request.query.text('note'),
 ): Promise<Reply> {
+  const id = request.rest;
+  if (isVirtual(request)) return replyOf(await locate(request, { action: 'heartbeat', kind: 'check', id }));
   const agent = agentOf(request);
   const unreachable = unreachableAgentOf(request);
   const source = {
@@ -96,12 +108,19 @@ async function report(
     watchesPort: request.query.has('watch-port'),
   };
   if (unreachable !== undefined)
-    return done(
-      agent.relayTtl(await agentCaller(request), request.rest, status, output, unreachable, source),
-    );
-  const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, request.rest));
-  await agent.updateTtl(caller, request.rest, status, output, source);
-  return agent.isIsolated(request.rest) ? ISOLATED : EMPTY_OK;
+    return done(agent.relayTtl(await agentCaller(request), id, status, output, unreachable, source));
+  await awaitPlacement(request, 'check', id);
+  const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, id));
+  const before = agent.checks().get(id);
+  await agent.updateTtl(caller, id, status, output, source);
+  if (agent.isIsolated(id)) return ISOLATED;
+  const after = agent.checks().get(id);
+  if (after === before || after === undefined || request.header(GENERATION_HEADER) === undefined)
+    return EMPTY_OK;
+  // The gateway's lists come from the servers, and its caller may read them next.
+  if (after.Status !== before?.Status) await agent.awaitSync(id);
+  else if (after.Output !== before.Output && agent.isFloating(after.ServiceID)) return NEW_OUTPUT;
+  return EMPTY_OK;
 }
 
 async function update(request: HttpRequest): Promise<Reply> {

@@ -2,11 +2,14 @@
 
 import { refused } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
+import type { ListedInstance } from '../../rpc/virtual-agent-messages.ts';
 import { agentService, apiCheck } from '../agent-json.ts';
 import { permit } from '../authorize.ts';
 import { headerText, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { agentOf, mergeable, withoutNamespaces } from './parts.ts';
+import { agentOf, withoutNamespaces } from './parts.ts';
+import { isVirtual } from './virtual-agent.ts';
+import { allInstances, readInstance, withRecentOutputs } from './virtual-agent-reads.ts';
 
 type Aggregate = 'passing' | 'warning' | 'critical' | 'maintenance';
 
@@ -22,30 +25,45 @@ const SEVERITY: readonly Aggregate[] = ['passing', 'warning', 'critical', 'maint
 
 export const agentHealthHandlers = withoutNamespaces({
   agentHealthById: byId,
-  agentHealthByName: mergeable(byName),
+  agentHealthByName: (request) => agentOf(request).previousRelease.list(request, () => byName(request)),
 });
 
 async function byId(request: HttpRequest): Promise<Reply> {
   const id = request.rest;
   if (id === '') throw refused('Missing serviceID');
-  const service = agentOf(request).services().get(id);
-  if (service === undefined)
-    return missing(request, `ServiceId ${id} not found`, {
+  const notFound = () =>
+    missing(request, `ServiceId ${id} not found`, {
       AggregatedStatus: 'critical',
       Service: null,
       Checks: null,
     });
+  const show = (instance: ListedInstance) => {
+    const entry = healthOf(request, instance);
+    return healthReply(request, entry.AggregatedStatus, entry);
+  };
+  if (isVirtual(request))
+    return readInstance(request, id, {
+      missing: notFound,
+      show: async ({ checks, service }) =>
+        show({ service, checks: checks.map(await withRecentOutputs(request)) }),
+    });
+  const service = agentOf(request).services().get(id);
+  if (service === undefined) return notFound();
   await permit(request, 'agentHealthById', service.Service);
-  const entry = healthOf(request, service);
-  return healthReply(request, entry.AggregatedStatus, entry);
+  return show(ownInstance(request, service));
 }
 
 async function byName(request: HttpRequest): Promise<Reply> {
   const name = request.rest;
   if (name === '') throw refused('Missing service Name');
   await permit(request, 'agentHealthByName', name);
-  const services = [...agentOf(request).services().values()].filter((service) => service.Service === name);
-  const entries = services.map((service) => healthOf(request, service));
+  const own = () =>
+    [...agentOf(request).services().values()].flatMap((each) =>
+      each.Service === name ? ownInstance(request, each) : [],
+    );
+  const entries = (isVirtual(request) ? await allInstances(request, name) : own()).map((each) =>
+    healthOf(request, each),
+  );
   if (entries.length === 0) return missing(request, `ServiceName ${name} Not Found`, []);
   return healthReply(request, worst(entries.map((entry) => entry.AggregatedStatus)), entries);
 }
@@ -63,10 +81,14 @@ interface ServiceHealth {
 }
 
 /** The service's own checks and those of the node. */
-function healthOf(request: HttpRequest, service: Service): ServiceHealth {
+function ownInstance(request: HttpRequest, service: Service): ListedInstance {
   const checks = [...agentOf(request).checks().values()].filter(
-    (check) => check.ServiceID === service.ID || check.ServiceID === '',
+    ({ ServiceID }) => ServiceID === service.ID || ServiceID === '',
   );
+  return { service, checks };
+}
+
+function healthOf(request: HttpRequest, { checks, service }: ListedInstance): ServiceHealth {
   return {
     AggregatedStatus: worst(checks.map(severityOf)),
     Service: agentService(service, request.context.config.datacenter),

@@ -7,6 +7,7 @@ import type { Reply, StreamReply, StreamSink } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { getService } from './agent-services.ts';
 import { agentOf } from './parts.ts';
+import { isVirtual } from './virtual-agent.ts';
 
 const MAX_HELD_REQUESTS = 50_000;
 const KEEPALIVE = ': alive\n\n';
@@ -15,7 +16,8 @@ export async function holdService(request: HttpRequest): Promise<Reply | StreamR
   request.refuseNamespace();
   const id = request.rest;
   const service = agentOf(request).services().get(id);
-  if (service === undefined || !isHold(request, id)) return getService(request, `hold/${id}`);
+  if (service === undefined || isVirtual(request) || !isHold(request, id))
+    return getService(request, `hold/${id}`);
   await permit(request, 'agentServiceHold', [service.Service]);
   if (request.context.holds.size >= MAX_HELD_REQUESTS)
     throw new ConsulError('rate-limited', 503, 'The agent has too many held requests.');

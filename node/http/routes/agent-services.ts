@@ -1,18 +1,17 @@
-/** `/v1/agent/services`, `/v1/agent/service/*`: the agent's own services. */
+/** `/v1/agent/services`, `/v1/agent/service/*`: the services of this agent, or of the virtual agent. */
 
 import { hash } from 'node:crypto';
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
-import { isPortInRange } from '../../../shared/catalog/service-ports.ts';
+import { invalidPort, isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import { until } from '../../../shared/env.ts';
-import { badRequest, messageOf, notFound, toConsulError } from '../../../shared/errors.ts';
+import { badRequest, ConsulError, notFound } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
-import { idOf } from '../../../shared/instances/canonical-definition.ts';
-import { durationRefusal, mistakesOf } from '../../../shared/instances/mistakes.ts';
+import { durationRefusal, mistakesOf, patchWarnings } from '../../../shared/instances/mistakes.ts';
+import { movesInstance, requireChecksToFollow } from '../../../shared/instances/right-machine.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { ServicePatch } from '../../../shared/model/service-patch.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { compileFilter, matchingItems } from '../../lib/filter/apply.ts';
@@ -23,32 +22,25 @@ import { agentService, inKeyOrder } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { explainKeyRefusal } from '../meta-key-hint.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
-import { EMPTY_OK, errorReply, hasToken, jsonReply, type Reply, textReply } from '../reply.ts';
+import { EMPTY_OK, errorReply, hasToken, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import {
   agentOf,
+  awaitPlacement,
   decodeBody,
   decodeBytes,
   done,
   emptyReply,
-  gatewayOf,
-  invalidPort,
   isFloatingRequest,
   maintenanceRequest,
-  mergeable,
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
-import {
-  newMistakes,
-  registrationRefusal,
-  requireChecksToFollow,
-  storedFloating,
-  withBoundChecks,
-} from './right-machine.ts';
+import { isVirtual, locate, replyOf, writeAtLeader, writeFloating } from './virtual-agent.ts';
+import { allServices, ownersOfDefinitions, readInstance } from './virtual-agent-reads.ts';
 
 export const agentServiceHandlers = withoutNamespaces({
-  agentServices: mergeable(list),
+  agentServices: (request) => agentOf(request).previousRelease.list(request, () => list(request)),
   agentService: getService,
   agentDefinitions: definitions,
   agentServiceRegister: register,
@@ -60,10 +52,11 @@ export const agentServiceHandlers = withoutNamespaces({
 
 async function list(request: HttpRequest): Promise<Reply> {
   const filter = compileFilter(Service, request.query.text('filter'));
-  const listed = [...agentOf(request).services().values()].filter(
-    (service) => !isHiddenFromGateway(request, service.ID),
-  );
-  const { headers, items } = await filterByAcl(request, 'agentServices', listed);
+  const own = () =>
+    [...agentOf(request).services().values()].filter(({ ID }) => !isHiddenFromGateway(request, ID));
+  const { headers, items } = await (isVirtual(request)
+    ? allServices(request)
+    : filterByAcl(request, 'agentServices', own()));
   const { datacenter } = request.context.config;
   const matching = await runInTurns(matchingItems(filter, items));
   const shown = matching.map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
@@ -71,6 +64,7 @@ async function list(request: HttpRequest): Promise<Reply> {
 }
 
 async function definitions(request: HttpRequest): Promise<Reply> {
+  if (isVirtual(request)) return ownersOfDefinitions(request);
   const agent = agentOf(request);
   const wanted = request.query.text('service-id').toLowerCase();
   const ids = [...agent.services().keys()].filter((id) => wanted === '' || id.toLowerCase() === wanted);
@@ -94,11 +88,22 @@ export async function getService(request: HttpRequest, id = request.rest): Promi
   const known = query.text('hash');
   const wait = query.text('wait');
   const requestedMs = wait === '' ? 0 : durationOr(wait, 'Invalid wait time');
+  const waitMs = boundedWaitMs(requestedMs, request);
+  if (isVirtual(request))
+    return readInstance(request, id, {
+      missing: () => errorReply(unknownService(id)),
+      show: ({ service }) => serviceReply(request, service),
+      blocking:
+        known === '' ? undefined : { isUnchanged: (service) => contentHash(service) === known, waitMs },
+    });
   const permitted = () => permit(request, 'agentService', localService(request, id).Service);
   await permitted();
   if (known !== '' && contentHash(localService(request, id)) === known)
-    await changedFrom(request, id, known, boundedWaitMs(requestedMs, request)).then(permitted);
-  const service = localService(request, id);
+    await changedFrom(request, id, known, waitMs).then(permitted);
+  return serviceReply(request, localService(request, id));
+}
+
+function serviceReply(request: HttpRequest, service: Service): Reply {
   const current = contentHash(service);
   const shown = agentService(service, request.context.config.datacenter, current);
   return jsonReply(shown, request.isPretty, ['X-Consul-Contenthash', current]);
@@ -106,8 +111,12 @@ export async function getService(request: HttpRequest, id = request.rest): Promi
 
 function localService(request: HttpRequest, id: string): Service {
   const service = agentOf(request).services().get(id);
-  if (service === undefined) throw notFound(`unknown service ID: ${id}`);
+  if (service === undefined) throw unknownService(id);
   return service;
+}
+
+function unknownService(id: string): ConsulError {
+  return notFound(`unknown service ID: ${id}`);
 }
 
 /** An opaque 64-bit hash in hex. */
@@ -143,58 +152,43 @@ async function register(request: HttpRequest): Promise<Reply> {
   const sidecarToken = definition.Connect?.SidecarService?.Token;
   const sidecarCaller = sidecarToken ? await request.context.dependencies.callers(sidecarToken) : undefined;
   const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
-  const isFloating = isFloatingRequest(request);
-  const refusal = (isFloating || request.isFromGateway) && durationRefusal(definition);
-  if (refusal && !request.query.has('restored')) throw badRequest(refusal);
   const cas = casOf(request);
+  const change = {
+    kind: 'register',
+    definition: withToken(definition, request),
+    replacesChecks: replaceExistingChecks,
+    isRestored: request.query.has('restored'),
+    ...(cas !== undefined && { cas }),
+  } as const;
+  const mayFloat = isVirtual(request) || isFloatingRequest(request);
+  const hasty = (mayFloat || request.isFromGateway) && !change.isRestored && durationRefusal(definition);
+  if (hasty) throw badRequest(hasty);
+  if (isVirtual(request)) return writeAtLeader(request, change);
   const present = agent.services().get(definition.ID ?? definition.Name);
-  const floats = (isFloating || cas !== undefined) && (present === undefined || agent.isFloating(present.ID));
+  if (
+    (isFloatingRequest(request) || cas !== undefined) &&
+    (present === undefined || agent.isFloating(present.ID))
+  )
+    return writeFloating(request, change, (previous) => previous.register(request, caller, change));
+
+  const refusal = agent.previousRelease.refuseClaim(request);
+  if (refusal !== undefined) return refusal;
+  if (!isPortInRange(definition.Port) && definition.Port !== present?.Port)
+    throw invalidPort(definition.Port);
   // A caller that sends `cas` has read the instance that it replaces.
   const former = cas === undefined ? present : undefined;
   const leavesNode = former?.Address === '' && definition.Address && !agent.isFloating(former.ID);
-  const mistakes = floats ? await newMistakes(request, definition) : [];
-  const hasValidPort =
-    isPortInRange(definition.Port) ||
-    definition.Port === present?.Port ||
-    (floats && (await keepsPort(request, definition)));
-  // The ID may be that of another agent's own service, which describes the right machine or already has the port.
-  if ((mistakes.length > 0 || !hasValidPort) && request.header(CLAIM_HEADER) === '1')
-    return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
-  if (!hasValidPort) throw invalidPort(definition.Port);
-  if (mistakes.length > 0 && !request.query.has('restored'))
-    throw await registrationRefusal(request, definition, mistakes);
-  return done(
-    agent.registerService(
-      caller,
-      withToken(floats ? withBoundChecks(request, definition) : definition, request),
-      {
-        replaceExistingChecks,
-        isFloating,
-        ...(unreachableAgentOf(request) !== undefined && { isRelayed: true }),
-        ...(request.header(CLAIM_HEADER) === '1' && { isClaim: true }),
-        ...(gatewayOf(request) !== '' && { gateway: gatewayOf(request) }),
-        ...(sidecarCaller && { sidecarCaller }),
-        cas,
-        ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
-      },
-    ),
-    [...mistakesOf(definition, leavesNode ? agent.address() : former?.Address), ...mistakes].map(
-      ({ Text }) => Text,
-    ),
-  ).catch((error: unknown) => {
-    // A response instead of an error, which would be logged.
-    if (messageOf(error).endsWith(CLAIM_REFUSED.text))
-      return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
-    return explainKeyRefusal(error);
-  });
-}
-
-/** Whether a floating service has its port already, or had it before its deletion. */
-async function keepsPort(request: HttpRequest, definition: ServiceDefinition): Promise<boolean> {
-  return (
-    request.query.has('restored') ||
-    (await storedFloating(request, idOf(definition)))?.Port === definition.Port
+  const warnings = mistakesOf(definition, leavesNode ? agent.address() : former?.Address).map(
+    ({ Text }) => Text,
   );
+  const isEdit = cas !== undefined && definition.Token === undefined;
+  const options = {
+    replaceExistingChecks,
+    cas,
+    ...(sidecarCaller && { sidecarCaller }),
+    ...(isEdit && { isEdit }),
+  };
+  return done(agent.registerService(caller, change.definition, options), warnings).catch(explainKeyRefusal);
 }
 
 async function patch(request: HttpRequest): Promise<Reply> {
@@ -206,11 +200,23 @@ async function patch(request: HttpRequest): Promise<Reply> {
   const isTagsOnly = body.length === 0 && addTags.length + removeTags.length > 0;
   const given = isTagsOnly ? {} : decodeBytes(body, ServicePatch, PATCH_FAILURE);
   const agent = agentOf(request);
+  const update = { id, patch: given, addTags, removeTags, movesChecks: true };
+  if (isVirtual(request)) return writeAtLeader(request, { kind: 'patch', update });
   const caller = await permitWrite(request, 'agentServicePatch', () => namesOf(request, id));
-  await requireChecksToFollow(request, id, given);
-  await agent.patchService(caller, { id, patch: given, addTags, removeTags, movesChecks: true });
-  const warnings = mistakesOf({ Name: '', Address: given.Address ?? '' }).map(({ Text }) => Text);
-  return { ...EMPTY_OK, headers: warningHeaders(warnings) };
+  if (agent.isFloating(id) || !agent.services().has(id)) {
+    const reply = await writeFloating(request, { kind: 'patch', update }, (previous) =>
+      previous.patch(caller, update),
+    );
+    if (reply.status !== 404 || !agent.isFloating(id)) return reply;
+    throw new ConsulError(
+      'conflict',
+      409,
+      'The agent has the service, but the servers do not. Register it again.',
+    );
+  }
+  const before = movesInstance(given) ? agent.ownDefinition(id)?.Definition : undefined;
+  if (before !== undefined) requireChecksToFollow(before, given, agent.address(), []);
+  return done(agent.patchService(caller, update), patchWarnings(given));
 }
 
 const PATCH_FAILURE = `A patch is a JSON object with any of ${Object.keys(ServicePatch.fields).join(', ')}: `;
@@ -235,6 +241,21 @@ export function withToken<T extends { readonly Token?: string }>(definition: T, 
 
 async function deregister(request: HttpRequest): Promise<Reply> {
   const id = request.rest;
+  const reply = await remove(request, id).catch((error: unknown) => errorReply(error));
+  // The hint is optional, so a failure to find it leaves the original error.
+  const ids = reply.error?.code === 'not-found' ? await idsNamed(request, id).catch(() => []) : [];
+  if (ids.length === 0) return reply;
+  const listed = ids.slice(0, MAX_LISTED_IDS).map((each) => JSON.stringify(each));
+  const more = ids.length > listed.length ? ` and ${ids.length - listed.length} more` : '';
+  const hint = `${JSON.stringify(id)} is a service's name. Its IDs are ${listed.join(', ')}${more}.`;
+  return { ...reply, headers: [...reply.headers, ...warningHeaders([hint])] };
+}
+
+async function remove(request: HttpRequest, id: string): Promise<Reply> {
+  if (isVirtual(request)) {
+    const cas = casOf(request);
+    return writeAtLeader(request, { kind: 'deregister', id, ...(cas !== undefined && { cas }) });
+  }
   const caller = await permitWrite(request, 'agentServiceDeregister', () => namesOf(request, id));
   if (isHiddenFromGateway(request, id)) throw unknownNomadId('service', id);
   return done(
@@ -242,17 +263,7 @@ async function deregister(request: HttpRequest): Promise<Reply> {
       isFloating: isFloatingRequest(request),
       cas: casOf(request),
     }),
-  ).catch(async (error: unknown) => {
-    // The hint is optional, so a failure to find it leaves the original error.
-    const ids = toConsulError(error).code === 'not-found' ? await idsNamed(request, id).catch(() => []) : [];
-    if (ids.length === 0) throw error;
-    const listed = ids.slice(0, MAX_LISTED_IDS).map((each) => JSON.stringify(each));
-    const more = ids.length > listed.length ? ` and ${ids.length - listed.length} more` : '';
-    return errorReply(
-      error,
-      warningHeaders([`${JSON.stringify(id)} is a service's name. Its IDs are ${listed.join(', ')}${more}.`]),
-    );
-  });
+  );
 }
 
 const MAX_LISTED_IDS = 10;
@@ -261,7 +272,7 @@ const MAX_LISTED_IDS = 10;
 async function idsNamed(request: HttpRequest, service: string): Promise<string[]> {
   const local = [...agentOf(request).services().values()].filter(({ Service: name }) => name === service);
   const ids = new Set((await filterByAcl(request, 'agentServices', local)).items.map(({ ID }) => ID));
-  if (isFloatingRequest(request) && service !== '') {
+  if ((isVirtual(request) || isFloatingRequest(request)) && service !== '') {
     const { value } = await request.context.dependencies.backend.read(
       catalogServiceNodes,
       { service, kind: 'service', tags: [], nodeMeta: {}, filter: '', near: '' },
@@ -275,6 +286,14 @@ async function idsNamed(request: HttpRequest, service: string): Promise<string[]
 async function maintenance(request: HttpRequest): Promise<Reply> {
   if (request.rest === '') throw badRequest('Missing service ID');
   const { enable, forMs, reason } = maintenanceRequest(request);
+  if (isVirtual(request))
+    return writeAtLeader(request, {
+      kind: 'maintenance',
+      id: request.rest,
+      enable,
+      reason,
+      ...(forMs && { forMs }),
+    });
   const caller = await permitWrite(request, 'agentServiceMaintenance', () => namesOf(request, request.rest));
   const isFloating = isFloatingRequest(request);
   return emptyReply(
@@ -288,8 +307,10 @@ async function recheck(request: HttpRequest): Promise<Reply> {
   const hold = query.get('hold');
   if (hold !== undefined && hold !== 'opened' && hold !== 'closed')
     throw badRequest(`Invalid value for hold: ${JSON.stringify(hold)}`);
+  if (isVirtual(request)) return replyOf(await locate(request, { action: 'heartbeat', kind: 'service', id }));
   if (unreachableAgentOf(request) !== undefined)
     return done(agentOf(request).relayRecheck(await agentCaller(request), id, hold));
+  await awaitPlacement(request, 'service', id);
   await permitWrite(request, 'agentServiceRecheck', () => namesOf(request, id));
   agentOf(request).recheck(id, hold);
   return EMPTY_OK;
@@ -301,7 +322,7 @@ export function namesOf(request: HttpRequest, id: string): readonly string[] {
   return service === undefined ? [] : [service.Service];
 }
 
-/** Whether the request comes through a gateway and Nomad registered the service directly at this agent. */
+/** Whether the request is for floating services, as that of a gateway of 0.11.0 is, and Nomad registered the service directly at this agent. */
 export function isHiddenFromGateway(request: HttpRequest, serviceId: string): boolean {
   if (!isNomadId(serviceId) || !isFloatingRequest(request)) return false;
   const agent = agentOf(request);

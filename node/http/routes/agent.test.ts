@@ -343,10 +343,8 @@ describe('local services', () => {
     });
   });
 
-  test('a gateway registers and deregisters floating services', async () => {
+  test('a deregistration can ask for a floating service', async () => {
     const headers = { 'X-Proconsul-Floating': '1' };
-    await send(server, 'PUT', '/v1/agent/service/register', { headers, body: '{"Name":"web"}' });
-    expect(server.agent.journal.at(-1)).toBe('register web false floating');
     await send(server, 'PUT', '/v1/agent/service/deregister/web', { headers });
     expect(server.agent.journal.at(-1)).toBe('deregister web floating');
     await send(server, 'PUT', '/v1/agent/service/deregister/web', {

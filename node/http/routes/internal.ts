@@ -2,7 +2,7 @@
 
 import { ANCESTORS_HEADER, CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/formats/json.ts';
-import { SHARED_CHECK_HEADER } from '../../../shared/model/ambiguous-writes.ts';
+import { SHARED_CHECK_HEADER } from '../../../shared/http/virtual-agent.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { GatewayStatus } from '../../../shared/model/gateway-status.ts';
@@ -47,6 +47,7 @@ import {
   withoutNamespaces,
   write,
 } from './parts.ts';
+import { identityHeader } from './virtual-agent.ts';
 
 /** The UI falls back to stale data while there is no leader. */
 const UI_READ: ServeStyle = { ...PLAIN_READ, staleWithoutLeader: true };
@@ -87,6 +88,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     const shared = agent.sharedCheckIndex?.();
     return jsonReply(items, request.isPretty, [
       ...headers,
+      ...identityHeader(request),
       ...(cluster === undefined ? [] : [CLUSTER_HEADER, cluster]),
       ...(ancestors === undefined ? [] : [ANCESTORS_HEADER, JSON.stringify(ancestors)]),
       ...(shared === undefined ? [] : [SHARED_CHECK_HEADER, `${shared}`]),

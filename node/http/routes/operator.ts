@@ -22,6 +22,7 @@ import { debugHandlers } from './debug.ts';
 import { keyringHandlers } from './keyring.ts';
 import { write } from './parts.ts';
 import { snapshotHandlers } from './snapshot.ts';
+import { identityHeader } from './virtual-agent.ts';
 
 export const operatorHandlers: Handlers<keyof typeof OPERATOR_OPERATIONS> = {
   operatorLoad: (request) => leaderList(request, operatorLoad, {}),
@@ -47,7 +48,13 @@ export const operatorHandlers: Handlers<keyof typeof OPERATOR_OPERATIONS> = {
     return jsonReply({ Success: true }, request.isPretty);
   },
   // Any server handles these without forwarding to the leader.
-  statusLeader: (request) => serveRead(request, statusLeader, {}, NO_META),
+  async statusLeader(request) {
+    const reply = await serveRead(request, statusLeader, {}, NO_META);
+    // For a gateway whose token may not list the agents.
+    return request.query.has('identify')
+      ? { ...reply, headers: [...reply.headers, ...identityHeader(request)] }
+      : reply;
+  },
   statusPeers: (request) => serveRead(request, statusPeers, {}, NO_META),
   ...autopilotHandlers,
   ...keyringHandlers,

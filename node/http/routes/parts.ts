@@ -2,14 +2,15 @@
 
 import { isIP } from 'node:net';
 import { unescape as unescapeQuery } from 'node:querystring';
-import { isPortInRange, MAX_PORT } from '../../../shared/catalog/service-ports.ts';
+import { invalidPort, isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import { badRequest, ConsulError, INDEX_IS_STALE, messageOf, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/formats/ip.ts';
 import { parseBool } from '../../../shared/formats/parse-bool.ts';
 import { forwardedAddress } from '../../../shared/http/forwarded-for.ts';
-import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-headers.ts';
 import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/http/request-id.ts';
+import { GENERATION_HEADER } from '../../../shared/http/virtual-agent.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
+import type { ItemKind } from '../../../shared/model/final-removals.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
 import { NEEDS_ENABLE, parseMaintenanceMs, TEMPORARILY } from '../../../shared/model/timed-maintenance.ts';
 import { asUint64, GoJsonError } from '../../lib/go-json.ts';
@@ -17,7 +18,7 @@ import type { CallOptions } from '../../rpc/backend.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import { catalogNodeServices } from '../../rpc/endpoints.ts';
 import { type GatewayReport, MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
-import type { AgentApi } from '../agent-api.ts';
+import type { AgentApi, HasHeaders } from '../agent-api.ts';
 import { readJsonBody } from '../json-body.ts';
 import { type ReadStyle, readOptions } from '../read-options.ts';
 import { EMPTY_OK, type Reply } from '../reply.ts';
@@ -69,10 +70,6 @@ export function callOptions(request: HttpRequest): CallOptions {
     : { datacenter, token, callerAddress, requestId };
 }
 
-export function invalidPort(port: number | undefined): Error {
-  return badRequest(`Invalid Port: ${port} is not a port from 1 to ${MAX_PORT}. Put other numbers into Meta`);
-}
-
 /** @throws ConsulError 400 for a port that is out of range, unless the catalog's instance has it already */
 export async function requireValidPort(
   request: HttpRequest,
@@ -103,7 +100,7 @@ export function emptyReply(warnings: readonly string[]): Reply {
 }
 
 /**
- * Set by gateways to mark a service or session as owned by the cluster instead of the receiving agent. It
+ * Marks a service or session as owned by the cluster instead of the receiving agent. It
  * requires no additional permission.
  */
 const FLOATING_HEADER = 'x-proconsul-floating';
@@ -112,29 +109,20 @@ export function isFloatingRequest(request: HttpRequest): boolean {
   return request.header(FLOATING_HEADER) === '1';
 }
 
-/** Wraps a list that gateways merge, so that they can detect and repair the effect of a move. */
-export function mergeable(list: (request: HttpRequest) => Promise<Reply>): typeof list {
-  return async (request) => {
-    const wanted = request.header(APPLIED_HEADER);
-    if (wanted === undefined) return list(request);
-    const agent = agentOf(request);
-    await agent.catchUpPlacements(Number(wanted) || 0);
-    // The list reflects at least the first index, and no move after the second.
-    const { applied } = agent.placementIndexes();
-    const reply = await list(request);
-    const { moved } = agent.placementIndexes();
-    return { ...reply, headers: [...reply.headers, APPLIED_HEADER, `${applied}`, MOVED_HEADER, `${moved}`] };
-  };
+/** The leader may have named this agent for a placement that it has yet to learn of. */
+export function awaitPlacement(request: HttpRequest, kind: ItemKind, id: string): Promise<void> | undefined {
+  const generation = Number(request.header(GENERATION_HEADER));
+  return generation > 0 ? agentOf(request).awaitPlacement(kind, id, generation) : undefined;
 }
 
-/** The name of a floating service's agent, set by a gateway that cannot reach it. */
-export function unreachableAgentOf(request: HttpRequest): string | undefined {
+/** Set by a gateway that has the leader relay a heartbeat: the name of the agent that it cannot reach, or `-`. */
+export function unreachableAgentOf(request: HasHeaders): string | undefined {
   const encoded = request.header('x-proconsul-relay');
   return encoded === undefined ? undefined : unescapeQuery(encoded);
 }
 
 /** The name of the gateway that forwarded a heartbeat or registration, or ''. */
-export function gatewayOf(request: HttpRequest): string {
+export function gatewayOf(request: HasHeaders): string {
   return unescapeQuery(request.header(GATEWAY_HEADER)?.slice(0, MAX_GATEWAY_NAME_LENGTH) ?? '');
 }
 

@@ -16,6 +16,7 @@ import {
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import type { NewUserEvent, UserEvent } from '../../../shared/model/user-event.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { AgentTokens } from '../../acl/agent-tokens.ts';
 import { ALLOW_ALL_RESOLVER } from '../../acl/caller-resolver.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
@@ -28,7 +29,7 @@ import {
 } from '../../rpc/endpoint.ts';
 import type { KeyringArgs, KeyringResult } from '../../rpc/endpoints.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../../rpc/snapshots.ts';
-import type { AgentApi, AgentCaller } from '../agent-api.ts';
+import type { AgentApi, AgentCaller, PreviousRelease } from '../agent-api.ts';
 import { startHttpServer } from '../http-server.ts';
 import type { HttpConfig, HttpDependencies, HttpServer, HttpServerOptions } from '../options.ts';
 
@@ -207,11 +208,10 @@ export class FakeAgent implements AgentApi {
   async registerService(
     _caller: AgentCaller,
     definition: ServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly isFloating: boolean },
+    options: { readonly replaceExistingChecks: boolean },
   ): Promise<void> {
     this.definitions.push(definition);
-    const floating = options.isFloating ? ' floating' : '';
-    this.journal.push(`register ${definition.Name} ${options.replaceExistingChecks}${floating}`);
+    this.journal.push(`register ${definition.Name} ${options.replaceExistingChecks}`);
   }
 
   async patchService(_caller: AgentCaller, { id }: { readonly id: string }): Promise<void> {
@@ -239,8 +239,18 @@ export class FakeAgent implements AgentApi {
   }
 
   relayTtl = this.updateTtl;
-  placementIndexes = () => ({ applied: 0, moved: 0 });
-  catchUpPlacements = async (): Promise<void> => {};
+  clusterLevel = () => SUPPORTED_LEVEL;
+  placementChanged = async (): Promise<void> => {};
+  awaitPlacement = () => undefined;
+  awaitSync = async (): Promise<void> => {};
+  previousRelease: PreviousRelease = {
+    isItsGateway: () => false,
+    refuseClaim: () => undefined,
+    register: () => Promise.reject(new Error('not scripted')),
+    addCheck: () => Promise.reject(new Error('not scripted')),
+    patch: () => Promise.reject(new Error('not scripted')),
+    list: (_request, render) => render(),
+  };
   isIsolated = () => false;
   reportGateway = () => {};
   relayRecheck = async (_caller: AgentCaller, serviceId: string) => this.recheck(serviceId);

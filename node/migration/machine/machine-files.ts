@@ -16,7 +16,7 @@ import { dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { makeFolder } from '../../agent/data-dir.ts';
 import type { CheckRecord, ServiceRecord } from '../../agent/local/local-state.ts';
-import { endOf } from '../../agent/local/maintenance.ts';
+import { endOf } from '../../agent/local/local-state.ts';
 import {
   decodeCheck,
   decodeService,

@@ -2,8 +2,8 @@
 
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { PermissionContext } from '../../rpc/required-permissions.ts';
+import { departureAt } from '../../state/catalog/absent-items.ts';
 import { changesNode } from '../../state/catalog/catalog-writes.ts';
-import { departureAt } from '../../state/catalog/departures.ts';
 import {
   floatingService,
   otherCheckOwner,

@@ -180,6 +180,8 @@ test('a caller without permissions can neither change state nor grow the log', (
     new Set([
       // Requires the token that it deletes.
       'ACL.Logout',
+      // Authorizes what it has resolved. See `test/sim/secured/virtual-agent.test.ts`.
+      'VirtualAgent.Write',
       // These fail for a missing object, or for an unnamed query without a session.
       'PreparedQuery.Apply',
       'Session.Renew',

@@ -21,6 +21,7 @@ import { preparedQueryHandlers } from './prepared-query.ts';
 import { sessionHandlers } from './session.ts';
 import { txnHandlers } from './txn.ts';
 import { undoHandlers } from './undo.ts';
+import { virtualAgentListHandlers } from './virtual-agent-lists.ts';
 import { writeSessionHandlers } from './write-session.ts';
 
 const HANDLERS: readonly AnyHandler[] = [
@@ -44,6 +45,7 @@ const HANDLERS: readonly AnyHandler[] = [
   ...preparedQueryHandlers,
   ...sessionHandlers,
   ...txnHandlers,
+  ...virtualAgentListHandlers,
   ...writeSessionHandlers,
 ];
 

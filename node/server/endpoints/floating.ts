@@ -4,6 +4,7 @@ import { ANY_KEY, extendedKeys, META_KEYS_LEVEL } from '../../../shared/catalog/
 import { instanceMetaProblem } from '../../../shared/catalog/metadata.ts';
 import { badRequest, refused } from '../../../shared/errors.ts';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
+import { DEREGISTERED, itemKey } from '../../../shared/model/final-removals.ts';
 import {
   CLAIM_REFUSED,
   type FloatingCheck,
@@ -34,6 +35,7 @@ import {
   floatingRegister,
   floatingResults,
 } from '../../rpc/endpoints.ts';
+import { isRemovedAt } from '../../state/catalog/absent-items.ts';
 import { isBulkCheckChange } from '../../state/catalog/catalog-writes.ts';
 import { CRITICAL } from '../../state/catalog/checks.ts';
 import {
@@ -135,39 +137,17 @@ export const floatingHandlers = [
       parts.flatMap(({ service, checks }) => keysOf(service.ID, checks)),
     redact: withoutOtherTokens,
     ...writeByCommand(floatingRegister, [registered], (args, context, tables) => {
-      const { datacenter, env } = context;
-      if (args.node.Node === '') throw refused('Must provide node');
-      if (!mayHost(context, args.node.Node))
-        throw badRequest(
-          `Agent ${JSON.stringify(args.node.Node)} is not in the servers' floating_hosts: use an agent that is, or a gateway that is restricted to them`,
-        );
-      requireShortName(tables, args.node.Node);
-      if (args.node.ID !== '') checkNodeId(args.node.ID);
-      if (args.parts.length === 0) throw refused('Must provide service');
-      if (args.parts.length > 2) throw badRequest('a floating service has at most one sidecar');
-      for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
-      if (args.isClaim && needsLookup(tables, args)) throw refused(CLAIM_REFUSED.text);
-      requireNoCopy(tables, args);
-      requireAdmittedKeys(tables, args, context);
-      // An orphan was accepted by the cluster that it has lost.
-      for (const part of isOrphanOffer(args) ? [] : args.parts)
-        requireInstanceFits(
-          placedInstance(tables, part.service.ID),
-          sized(part),
-          args.replaceChecks || part.isSidecar,
-        );
-      const node = hostEntry(tables, { ...args.node, Datacenter: args.node.Datacenter || datacenter });
-      return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
+      return registered({
+        registration: admittedRegistration(args, context, tables),
+        nowMs: context.env.clock.nowMs(),
+      });
     }),
   },
   {
     ownershipKeys: ({ id, set }: FloatingCheckChange) => keysOf(id, set),
     redact: withoutOtherTokens,
     ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }, tables) => {
-      const before = placedInstance(tables, wanted.id);
-      if (before !== undefined)
-        requireInstanceFits(before, sized({ service: before.service, checks: wanted.set }));
-      return checksChanged({ wanted: withStoredId(tables, wanted), nowMs: env.clock.nowMs() });
+      return checksChanged({ wanted: admittedCheckChange(wanted, tables), nowMs: env.clock.nowMs() });
     }),
   },
   {
@@ -176,20 +156,7 @@ export const floatingHandlers = [
       floatingPatch,
       [patched],
       (update, context, tables) => {
-        const service = floatingService(tables, update.id);
-        const hasSidecar = tables.floating.get(nameKey(update.id))?.parts[1] !== undefined;
-        if (service !== undefined) {
-          requireValidUpdate(
-            service,
-            update,
-            hasSidecar,
-            floatingAdmission(context, tables, { id: update.id, isCas: false }),
-          );
-          requireInstanceFits(placedInstance(tables, update.id), {
-            service: updatedService(service, update),
-            checks: [],
-          });
-        }
+        admitPatch(update, context, tables);
         return patched({ update, nowMs: context.env.clock.nowMs() });
       },
       ({ id }, _, tables) => (floatingService(tables, id) === undefined ? 0 : undefined),
@@ -212,7 +179,10 @@ export const floatingHandlers = [
     ...writeByCommand(
       floatingDeregister,
       [deregistered],
-      (request, { env }) => deregistered({ request, nowMs: env.clock.nowMs() }),
+      (request, { env }, tables) => {
+        requireReleasable(tables, request);
+        return deregistered({ request, nowMs: env.clock.nowMs() });
+      },
       // Agents distinguish IDs by case, although the catalog does not.
       ({ id }, _, tables) =>
         tables.floatingByService.get(nameKey(id)) && floatingService(tables, id) === undefined
@@ -221,6 +191,70 @@ export const floatingHandlers = [
     ),
   },
 ];
+
+/** The registration as it is logged. @throws ConsulError */
+export function admittedRegistration(
+  args: FloatingRegistration,
+  context: HandlerContext,
+  tables: Tables,
+): FloatingRegistration {
+  if (args.node.Node === '') throw refused('Must provide node');
+  if (!mayHost(context, args.node.Node))
+    throw badRequest(
+      `Agent ${JSON.stringify(args.node.Node)} is not in the servers' floating_hosts: use an agent that is, or a gateway that is restricted to them`,
+    );
+  requireShortName(tables, args.node.Node);
+  if (args.node.ID !== '') checkNodeId(args.node.ID);
+  if (args.parts.length === 0) throw refused('Must provide service');
+  if (args.parts.length > 2) throw badRequest('a floating service has at most one sidecar');
+  for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
+  if (args.isClaim && needsLookup(tables, args)) throw refused(CLAIM_REFUSED.text);
+  requireNoCopy(tables, args);
+  requireAdmittedKeys(tables, args, context);
+  // An orphan was accepted by the cluster that it has lost.
+  for (const part of isOrphanOffer(args) ? [] : args.parts)
+    requireInstanceFits(
+      placedInstance(tables, part.service.ID),
+      sized(part),
+      args.replaceChecks || part.isSidecar,
+    );
+  const node = hostEntry(tables, { ...args.node, Datacenter: args.node.Datacenter || context.datacenter });
+  return { ...args, node };
+}
+
+/** @throws ConsulError */
+export function admittedCheckChange(wanted: FloatingCheckChange, tables: Tables): FloatingCheckChange {
+  const before = placedInstance(tables, wanted.id);
+  if (before !== undefined)
+    requireInstanceFits(before, sized({ service: before.service, checks: wanted.set }));
+  return withStoredId(tables, wanted);
+}
+
+/** @throws ConsulError */
+export function admitPatch(update: ServiceUpdate, context: HandlerContext, tables: Tables): void {
+  const service = floatingService(tables, update.id);
+  const hasSidecar = tables.floating.get(nameKey(update.id))?.parts[1] !== undefined;
+  if (service !== undefined) {
+    requireValidUpdate(
+      service,
+      update,
+      hasSidecar,
+      floatingAdmission(context, tables, { id: update.id, isCas: false }),
+    );
+    requireInstanceFits(placedInstance(tables, update.id), {
+      service: updatedService(service, update),
+      checks: [],
+    });
+  }
+}
+
+/** An agent that has yet to drop its own service must not take a placement for a copy of that. @throws ConsulError */
+function requireReleasable(tables: Tables, { generation, id, release }: FloatingDeregistration): void {
+  const node = release && generation !== 0 ? tables.floating.get(nameKey(id))?.node : undefined;
+  const nodeId = node && tables.nodes.get(nameKey(node))?.node.ID;
+  if (nodeId && isRemovedAt(tables, nodeId, itemKey('service', id)))
+    throw refused(DEREGISTERED + itemKey('service', id));
+}
 
 /** A maintenance check is named after its service, whose ID the caller may spell in another case. */
 function withStoredId(tables: Tables, wanted: FloatingCheckChange): FloatingCheckChange {

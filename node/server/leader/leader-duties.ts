@@ -22,6 +22,7 @@ import {
   sessionGet,
   sessionList,
   txnApply,
+  virtualAgentWrite,
 } from '../../rpc/endpoints.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Leadership } from '../leadership.ts';
@@ -71,6 +72,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
     floatingResults,
     floatingAssign,
     floatingDeregister,
+    virtualAgentWrite,
   ].map(({ name }) => name),
 );
 

@@ -17,18 +17,22 @@ import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
 import { undoConfigured, undoDropped } from '../endpoints/undo.ts';
 import { indexesRaised } from '../leader/first-index.ts';
+import { absenceEnded } from '../leader/floating/returning-agents.ts';
 import { identified } from '../leader/identity.ts';
 import { rosterChanged } from '../leader/members/gateway-roster.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
 import { type Checkpoints, checkpointCompared, checkpointTaken } from '../replicas/checkpoints.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
+import { decided } from '../virtual-agent/command.ts';
 import { applyOnce } from './idempotency.ts';
 
 export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyLogCommand>(
   [
     ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
     ...RESTORE_COMMANDS,
+    decided,
+    absenceEnded,
     identified,
     indexesRaised,
     rosterChanged,

@@ -12,7 +12,14 @@ import type {
 } from '../../../shared/model/floating.ts';
 import type { TxnOp } from '../../../shared/model/txn.ts';
 import type { Authorizer } from '../../acl/authorizer.ts';
-import { aclAuthMethodSet, floatingChecks, floatingRegister, txnApply } from '../../rpc/endpoints.ts';
+import {
+  aclAuthMethodSet,
+  floatingChecks,
+  floatingRegister,
+  txnApply,
+  virtualAgentWrite,
+} from '../../rpc/endpoints.ts';
+import type { VirtualWrite } from '../../rpc/virtual-agent-messages.ts';
 import { placedHere, placedService } from '../../state/catalog/floating-records.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -28,6 +35,10 @@ export function boundArguments(name: string, args: unknown): unknown {
       isSidecar ? { ...service, Port: 0, TaggedAddresses: null } : [service, checks.map(definitionOf)],
     );
     return [given, replaceChecks, cas];
+  }
+  if (name === virtualAgentWrite.name) {
+    const { change, selection } = args as VirtualWrite;
+    return [change, selection.assignedNode, selection.named];
   }
   if (name !== floatingChecks.name) return args;
   const { id, maintenanceMs, remove, set } = args as FloatingCheckChange;

@@ -126,7 +126,9 @@ export class StorageQuota {
 }
 
 /** Deleting a versioned key grows the state, but only within the budget of its prefix. */
-function isExempt({ type, verb, ops }: Command): boolean {
+function isExempt({ type, verb, ops, write }: Command): boolean {
+  if (type === 'virtual-agent')
+    return write === undefined || Reflect.get(Object(write), 'kind') === 'deregister';
   if (type === 'txn' && Array.isArray(ops)) return ops.every((op) => /^(?:delete|check-|get)/.test(op.verb));
   return EXEMPT.has(type) || (type === 'kv' && String(verb).startsWith('delete'));
 }

@@ -3,7 +3,7 @@
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, messageOf } from '../../../shared/errors.ts';
 import { IN_DATACENTER, UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
-import type { Caller } from '../../acl/caller.ts';
+import { type Caller, TRUSTED } from '../../acl/caller.ts';
 import { timePromise } from '../../lib/metric-definitions.ts';
 import { traced } from '../../lib/telemetry.ts';
 import type { RaftNode } from '../../raft/types.ts';
@@ -155,11 +155,15 @@ export class WritePath {
    */
   asLeader(write: LeaderWrite): Promise<unknown> {
     const { guard, handlers, operations } = this.#options;
+    const operation = operations.get(write.name);
+    const keys =
+      operation?.ownershipKeys?.(write.args as never) ??
+      (guard && handlers.get(write.name)?.ownershipKeys?.(write.args as never));
+    if (keys !== undefined) return this.#ownership.run(keys, () => this.#commit(write));
     // An operation can have effects before it commits, such as spending an OIDC code, so a retry waits for its result.
-    if (write.requestId !== undefined && operations.get(write.name)?.takesKey)
+    if (write.requestId !== undefined && operation?.takesKey)
       return this.#retries.run([write.requestId], () => this.#commit(write));
-    const keys = guard && handlers.get(write.name)?.ownershipKeys?.(write.args as never);
-    return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
+    return this.#commit(write);
   }
 
   async #routeAtLeader(call: RpcRequest): Promise<unknown> {
@@ -217,7 +221,11 @@ export class WritePath {
     // The endpoint's name fixes the type of its arguments.
     const operation = this.#options.operations.get(name);
     if (operation !== undefined) {
-      const [running, time] = [operation.run(args as never, caller?.accessor, commit), metrics.write(name)];
+      const requester = { caller: caller ?? TRUSTED, token: token ?? '', address: callerAddress ?? '' };
+      const [running, time] = [
+        operation.run(args as never, caller?.accessor, commit, requester),
+        metrics.write(name),
+      ];
       if (time !== undefined) timePromise(time, env.clock, startMs, running);
       return running;
     }

@@ -33,6 +33,14 @@ import { markRemoved, raiseNode, raiseTable } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureEntry, captureNodeAddress } from '../undo/capture.ts';
+import {
+  admitRegistration,
+  departuresFrom,
+  recordDepartures,
+  recordFinalRemoval,
+  recordReturn,
+  shareDepartures,
+} from './absent-items.ts';
 import type { CheckRegistration, ServiceRegistration } from './catalog-records.ts';
 import { nodeRecord, serviceRecord } from './catalog-records.ts';
 import {
@@ -43,8 +51,6 @@ import {
   removeCheck,
   SERF_HEALTH,
 } from './checks.ts';
-import { departuresFrom, recordDepartures, recordReturn, shareDepartures } from './departures.ts';
-import { admitRegistration, recordFinalRemoval } from './final-removals.ts';
 import {
   currentParts,
   floatingOn,
@@ -124,7 +130,7 @@ function hasManyInstances(tables: Tables, nodeKey: string): boolean {
  */
 export function registerNode(change: Change, request: RegisterRequest): Steps<void> {
   if (request.ID && change.tables.nodes.get(nameKey(request.Node)) === undefined)
-    recordReturn(change, request.Node);
+    recordReturn(change, request.Node, request.ID);
   return prefixedSteps('failed inserting node: ', ensureNode(change, request));
 }
 

@@ -28,9 +28,9 @@ import { raiseTable } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureCheck } from '../undo/capture.ts';
+import { shareDepartures } from './absent-items.ts';
 import type { CheckRegistration } from './catalog-records.ts';
 import { checkRecord } from './catalog-records.ts';
-import { shareDepartures } from './departures.ts';
 import { raiseInstance } from './instance-changes.ts';
 import { replaceInstance, touchHealth } from './instances.ts';
 
@@ -114,7 +114,7 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
   indexCheck(tables, nodeKey, check);
   raiseTable(tables, 'checks', index);
   if (isNewTtl && tables.nodesByCheckId.hasMoreThan(1, keysUnder(nameKey(check.CheckID))))
-    change.watches.touch(topic.sharedCheckId);
+    change.watches.touch(topic.heartbeatRoutes);
   yield* touchCheck(change, nodeKey, check);
   recordStatusChange(change, existing, check);
   return ended;

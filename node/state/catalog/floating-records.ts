@@ -37,8 +37,8 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureFloating } from '../undo/capture.ts';
 import { addRevision } from '../undo/revisions.ts';
+import { departuresOf } from './absent-items.ts';
 import { serviceRecord } from './catalog-records.ts';
-import { departuresOf } from './departures.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
@@ -249,12 +249,7 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
   const nodes = exact.length > 0 ? exact : all;
   const carrier = exact.length > 0 && isOtherCase ? undefined : placed?.node;
   const LeftBehind = (isService ? nodes : []).flatMap((node) => {
-    const check = (checkId: string) => tables.checks.get(compoundKey(node, nameKey(checkId)));
-    const mark = check(PLACEHOLDER_CHECK);
-    // An instance that was added after the mark is an external service.
-    const createIndex = tables.instances.get(compoundKey(node, key))?.service.CreateIndex ?? 0;
-    const isLeft = mark?.Notes === LEFT_BEHIND && createIndex <= mark.ModifyIndex && !check(GOSSIP_CHECK_ID);
-    const copy = isLeft ? tables.nodes.get(node)?.node : undefined;
+    const copy = isLeftBehind(tables, node, id) ? tables.nodes.get(node)?.node : undefined;
     return copy ? { Node: copy.Node, Address: instanceOn(node).Address || copy.Address } : [];
   });
   const Departed = departuresOf(tables, itemKey(kind, id)).map(({ nodeId: _, ...item }) => item);
@@ -280,6 +275,16 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     ],
     value,
   );
+}
+
+/** Whether the entry is the copy of an instance that a finished migration has left in Consul. */
+export function isLeftBehind(tables: Tables, nodeKey: string, serviceId: string): boolean {
+  const check = (checkId: string) => tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
+  const mark = check(PLACEHOLDER_CHECK);
+  // An instance that was added after the mark is an external service.
+  const createIndex =
+    tables.instances.get(compoundKey(nodeKey, nameKey(serviceId)))?.service.CreateIndex ?? 0;
+  return mark?.Notes === LEFT_BEHIND && createIndex <= mark.ModifyIndex && !check(GOSSIP_CHECK_ID);
 }
 
 function migrationState({ migration, migrationLedger }: Tables): 'none' | 'running' | 'finished' {
@@ -326,7 +331,7 @@ export function placedServices(
 
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
-  const { id, node, generation, since, waits, renewals } = record;
+  const { id, node, generation, since, waits, renewals, gateway } = record;
   return {
     id,
     node,
@@ -335,6 +340,7 @@ export function placedService(tables: Tables, record: FloatingRecord): PlacedSer
     parts: currentParts(tables, record),
     ...(waits && { waits: [...waits] }),
     ...(renewals && { renewals: [...renewals] }),
+    ...(gateway !== undefined && { gateway }),
   };
 }
 

@@ -1,10 +1,10 @@
 /** Applies floating-service commands. A placement and its catalog entry change atomically. */
 
 import { SERVICE_MODIFIED } from '../../../shared/errors.ts';
+import { ambiguityText, takenCheckId } from '../../../shared/instances/ambiguous-writes.ts';
 import { movedCheck } from '../../../shared/instances/check-targets.ts';
 import { examinesOwnMachine, homeBound, isHomeBound } from '../../../shared/instances/machine-checks.ts';
 import { upgradedCheck, withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
-import { ambiguityText, takenCheckId } from '../../../shared/model/ambiguous-writes.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import {
   AGENT_NOT_ALIVE,
@@ -48,13 +48,25 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureFloating } from '../undo/capture.ts';
 
+/** `placeFloating` for a write that an agent has made itself. @throws Refusal */
+export function registerFloating(change: Change, registration: FloatingRegistration): PlacedService {
+  const isNew = change.tables.floating.get(nameKey(registration.parts[0]?.service.ID ?? '')) === undefined;
+  const record = placeFloating(change, registration);
+  if (!isNew || !registration.isClaim) return placedService(change.tables, record);
+  return { id: record.id, node: record.node, generation: change.index, since: change.index, parts: [] };
+}
+
 /**
- * Places a service on the registering agent's node, moving it unless `stays` is set. Existing checks keep
- * their status.
+ * Places a service on the registration's node, moving it unless `stays` is set. Existing checks keep their status.
  *
+ * @param viaLeader set if the assigned agent learns of the registration only from the placement
  * @throws Refusal if the node has failed, an ID is in use, or a part is invalid
  */
-export function registerFloating(change: Change, registration: FloatingRegistration): PlacedService {
+export function placeFloating(
+  change: Change,
+  registration: FloatingRegistration,
+  viaLeader?: { readonly gateway: string },
+): FloatingRecord {
   const { tables, index } = change;
   const { parts } = registration;
   const id = intern(parts[0]?.service.ID ?? '');
@@ -75,32 +87,45 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
     since: isSameNode ? before.since : index,
     parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
     ...(before?.waits && { waits: before.waits }),
-    ...(isSameNode && renewalsAfter(change, registration, before)),
+    ...(isSameNode && renewalsAfter(change, registration, before, viaLeader !== undefined)),
+    ...(viaLeader && { gateway: intern(viaLeader.gateway) }),
   };
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (isOrphanOffer(registration) && clusterLevel(tables) >= 7) setSuccessor(tables, true);
   if (registration.reclaimedFrom) noteReclaim(tables, registration.reclaimedFrom);
   setImported(tables, id, false);
-  if (before !== undefined || !registration.isClaim) return placedService(tables, record);
-  return { id, node, generation: index, since: index, parts: [] };
+  return record;
 }
 
-/** The assigned agent learns of a relayed registration only from the placement. */
+/** An edit is no sign of life, and renews nothing. */
 function renewalsAfter(
   { index, tables }: Change,
   { cas, node, parts }: FloatingRegistration,
   before: FloatingRecord,
+  isViaLeader: boolean,
 ): Pick<FloatingRecord, 'renewals'> {
-  const isRelayed = !cas && nameKey(node.Node) !== nameKey(before.node) && clusterLevel(tables) >= 8;
-  if (!isRelayed) return before.renewals ? { renewals: before.renewals } : {};
-  const idsOf = (list: readonly FloatingPart[]) =>
-    list.flatMap(({ checks }) => checks.map(({ check }) => check.CheckID));
-  const named = new Set(idsOf(parts));
+  const isRelayed = isViaLeader || (nameKey(node.Node) !== nameKey(before.node) && clusterLevel(tables) >= 8);
+  if (cas || !isRelayed) return before.renewals ? { renewals: before.renewals } : {};
+  return renewing(
+    before,
+    parts.flatMap(({ checks }) => checks),
+    index,
+  );
+}
+
+/** Tells the assigned agent that those of its checks that are among `named` have been registered again. */
+function renewing(
+  before: FloatingRecord,
+  named: readonly FloatingCheck[],
+  index: number,
+): Pick<FloatingRecord, 'renewals'> {
+  const ids = new Set(named.map(({ check }) => check.CheckID));
   const earlier = new Map(before.renewals?.map((renewal) => [renewal.checkId, renewal]));
+  const present = before.parts.flatMap(({ checks }) => checks.map(({ check }) => check.CheckID));
   return {
-    renewals: idsOf(before.parts).flatMap((checkId) =>
-      named.has(checkId) ? { checkId, index } : (earlier.get(checkId) ?? []),
+    renewals: present.flatMap((checkId) =>
+      ids.has(checkId) ? { checkId, index } : (earlier.get(checkId) ?? []),
     ),
   };
 }
@@ -125,9 +150,14 @@ export function isOrphanOffer({ cas, replaceChecks }: FloatingRegistration): boo
  * Adds, replaces and removes checks. A replaced check keeps its status. As at an agent, a check that another service of
  * the node has is taken from it.
  *
+ * @param isViaLeader the assigned agent learns of the change only from the placement
  * @throws Refusal if the service is not on that node
  */
-export function changeFloatingChecks(change: Change, requested: FloatingCheckChange): PlacedService {
+export function changeFloatingChecks(
+  change: Change,
+  requested: FloatingCheckChange,
+  isViaLeader = false,
+): PlacedService {
   const { tables, index } = change;
   const before = placedHere(tables, nameKey(requested.node), requested.id);
   if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(requested.id)} on ${requested.node}`);
@@ -148,7 +178,12 @@ export function changeFloatingChecks(change: Change, requested: FloatingCheckCha
     const isTarget = nameKey(part.service.ID) === nameKey(wanted.id);
     return { ...part, checks: isTarget ? [...retained, ...set] : retained };
   });
-  const record: FloatingRecord = { ...before, generation: index, parts };
+  const record: FloatingRecord = {
+    ...before,
+    generation: index,
+    parts,
+    ...(isViaLeader && renewing(before, set, index)),
+  };
   captureFloating(change, before, parts);
   place(change, record, before);
   for (const check of replaced) takeCheck(change, record, check);
@@ -497,12 +532,12 @@ function requireUniqueChecks(tables: Tables, serviceId: string, checks: readonly
 }
 
 /** Whether the node already has a service or check with one of these IDs. */
-function isTaken(tables: Tables, nodeKey: string, { service, checks }: FloatingPart): boolean {
+export function isTaken(tables: Tables, nodeKey: string, { service, checks }: FloatingPart): boolean {
   if (tables.instances.get(compoundKey(nodeKey, nameKey(service.ID)))) return true;
   return checks.some(({ check }) => tables.checks.get(compoundKey(nodeKey, nameKey(check.CheckID))));
 }
 
-function isNodeFailed(tables: Tables, node: string): boolean {
+export function isNodeFailed(tables: Tables, node: string): boolean {
   return tables.checks.get(compoundKey(nameKey(node), SERF_HEALTH))?.Status === 'critical';
 }
 

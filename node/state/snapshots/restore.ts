@@ -11,7 +11,7 @@
 import { inflateRawSync } from 'node:zlib';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Steps } from '../../lib/steps.ts';
-import { keepFinalRemovals } from '../catalog/final-removals.ts';
+import { keepFinalRemovals } from '../catalog/absent-items.ts';
 import { Refusal } from '../change.ts';
 import { noteRestore } from '../cluster/ancestors.ts';
 import { clusterIdentity, keepIdentity } from '../cluster/cluster-identity.ts';

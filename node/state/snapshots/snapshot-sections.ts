@@ -11,6 +11,7 @@ import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../../shared/model/schema.ts';
 import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { POLICIES, ROLES, storeNamed, storeToken } from '../acl.ts';
+import { storeAbsentItem } from '../catalog/absent-items.ts';
 import { nodeOf } from '../catalog/catalog-queries.ts';
 import {
   restoredCheck,
@@ -37,6 +38,7 @@ import { storeVersions } from '../kv/kv-versions.ts';
 import { recordOf, storeQuery } from '../prepared-queries/prepared-queries.ts';
 import { compileRestored } from '../prepared-queries/stored-pattern.ts';
 import type {
+  AbsentItem,
   CoordinateRecord,
   FloatingRecord,
   KvRecord,
@@ -137,6 +139,12 @@ export const SECTIONS: readonly Section[] = [
     level: 2,
     rows: (tables) => valuesOf(tables.floating.snapshot(), (record) => record),
     load: (tables, row: FloatingRecord) => indexFloating(tables, internDeep(row)),
+  },
+  {
+    name: 'absent-items',
+    level: 11,
+    rows: (tables) => valuesOf(tables.absentItems.snapshot(), (item) => item),
+    load: (tables, row: AbsentItem) => storeAbsentItem(tables, internDeep(row)),
   },
   {
     name: 'sessions',

@@ -118,7 +118,7 @@ export const AGENT_OPERATIONS = {
   ),
   agentDefinitions: extension(
     get(
-      ['/v1/agent/definitions', 'merge-lists'],
+      ['/v1/agent/definitions', 'merge-definitions'],
       'no-store',
       "Definitions of the agent's own services, keyed by `node/ID`.",
       mapOf(InstanceDefinition),

@@ -45,9 +45,11 @@ export type Routing =
   | 'service-owner'
   | 'recheck'
   | 'heartbeat'
-  // To all agents.
+  // From the servers, or merged from all of Consul's agents.
   | 'merge-lists'
   | 'merge-health'
+  // To several agents.
+  | 'merge-definitions'
   | 'every-agent'
   | 'node-maintenance'
   // Refused.

@@ -123,7 +123,7 @@ export function isEndpointUnsupported(error: unknown): boolean {
   return Object(error).status === 404 || isUnknownRpc(messageOf(error));
 }
 
-function isUnknownRpc(text: string): boolean {
+export function isUnknownRpc(text: string): boolean {
   return text.includes("can't find method") || text.includes(UPGRADE_REQUIRED);
 }
 

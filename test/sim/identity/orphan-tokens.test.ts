@@ -12,6 +12,7 @@ test("a lost cluster's floating services return by themselves once the agents' o
     const { SecretID } = await site.json(gateway, 'acl/token', { ServiceIdentities: WEB });
     for (const ID of 'abcd')
       await site.json(gateway, 'agent/service/register', { ID, Name: 'web' }, SecretID);
+    await site.sleep(1000);
     site.kill(server);
     server.data = site.emptyDisk();
     await site.start(server);

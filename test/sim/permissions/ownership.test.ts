@@ -69,9 +69,7 @@ test(
     }
     for (const CheckID of ['SERFhealth', '_node_maintenance', '_service_maintenance:db']) {
       for (const via of ROUTES)
-        expect(await send(REGISTER, { ...web, Check: { CheckID, ...TTL_CHECK } }, via)).toMatch(
-          via === 'gateway' && CheckID === 'SERFhealth' ? /^400 Ambiguous write/ : DENIED,
-        );
+        expect(await send(REGISTER, { ...web, Check: { CheckID, ...TTL_CHECK } }, via)).toMatch(DENIED);
       const Check = { Name: CheckID, ServiceID: 'web' };
       expect(await send('PUT agent/check/register', { ...Check, ...TTL_CHECK }, 'client1')).toMatch(DENIED);
       expect(await send('PUT catalog/register', { Node: 'db-node', SkipNodeUpdate: true, Check })).toMatch(

@@ -23,7 +23,6 @@ const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
 const SYNC = 'node/agent/anti-entropy/messages.ts';
 const RELAY = 'gateway/routes/virtual-agent/relay.ts';
-const GATEWAY = 'gateway/routes/virtual-agent/driver.ts';
 const ASSIGN =
   'for (const id of await this.#options.state.write(floatingAssign, { moves: batch })) moved.add(id);';
 
@@ -78,17 +77,18 @@ export const BUGS: readonly ReachabilityBug[] = [
     1,
     /healthy \S+ttl\d is failing/,
     RELAY,
-    '(await relay(options, owner, relayed(request, owner))) ?? direct',
-    'direct',
+    'const relayed = poller.hasLeader()',
+    'const relayed = false',
   ),
-  bug(
-    'registration-moves',
-    1,
-    /moved without a reason/,
-    GATEWAY,
-    'relayed(call.request, plan.inPlaceOf.node)',
-    'call.request',
-  ),
+  {
+    name: 'registration-moves',
+    seed: 1,
+    caughtBy: /moved without a reason/,
+    edits: [
+      { file: `${LEADER}/placement.ts`, find: 'if (kept !== undefined) return kept;', replace: '' },
+      { file: 'node/server/virtual-agent/floating-writes.ts', find: '{ stays: true }', replace: '{}' },
+    ],
+  },
   bug(
     'expiry-without-grace',
     72,
@@ -134,8 +134,8 @@ export const BUGS: readonly ReachabilityBug[] = [
     2,
     /acknowledged update \S+ \S+ was lost/,
     DELIVERY,
-    'else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);',
-    '',
+    'this.#released.set(checkId, this.#nowMs() + RELEASE_MS);\n    return',
+    'return',
   ),
   bug(
     'no-failover-grace',
@@ -183,11 +183,11 @@ export const BUGS: readonly ReachabilityBug[] = [
     seed: 6,
     caughtBy: /healthy \S+ttl\d is failing/,
     edits: [
-      { file: RELAY, find: 'isConclusive || !poller', replace: 'direct || !poller' },
+      { file: RELAY, find: ' || headerOf(direct.headers, ISOLATED_HEADER) !== undefined', replace: '' },
       // A move changes this report, which also leads a gateway that reaches the leader to the new agent.
       {
-        file: 'gateway/routes/virtual-agent/shortcuts.ts',
-        find: ' || cachedMs < poller.sharedCheckMs() + FOLLOWER_LAG_MS',
+        file: 'gateway/routes/virtual-agent/heartbeats.ts',
+        find: ' && namedMs >= this.#context.poller.sharedCheckMs()',
         replace: '',
       },
     ],

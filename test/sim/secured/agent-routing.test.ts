@@ -168,12 +168,14 @@ test("a removal spares a namesake while the service's agent is unreachable", () 
     expect(await cluster.ok('GET', 'catalog/service/web')).toMatchObject([{ Node: via }]);
   }));
 
-test('every list names an unreachable agent, also after the gateway has stopped asking it', () =>
+test('a list needs no agent, and the definitions name an unreachable one', () =>
   run(async (cluster) => {
+    await cluster.ok('PUT', 'agent/service/register', { via: 'client1', body: { Name: 'own' } });
     cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf('client1'));
+    expect(await cluster.ok('GET', 'agent/services')).toHaveProperty('own');
     for (let i = 0; i < 10; i++)
       expect(
-        headerOf((await cluster.call('GET', 'agent/services')).headers, 'x-proconsul-missing-agents'),
+        headerOf((await cluster.call('GET', 'agent/definitions')).headers, 'x-proconsul-missing-agents'),
       ).toBe('client1');
   }));
 

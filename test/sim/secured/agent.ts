@@ -104,6 +104,7 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
       core: {
         ...core,
         stats: () => server?.stats() ?? {},
+        ...(server && { clusterLevel: () => server.clusterLevel() }),
         sharedCheckIndex: () => server?.sharedCheckIndex(),
       },
     } as AgentApiParts),

@@ -162,7 +162,7 @@ test('a new server asks through a follower, and without any server it decides no
     expect(found.filter(({ name }) => name.startsWith('status'))).toEqual([]);
     expect((await lookUp(cluster)).rcode).toBe('SERVFAIL');
     expect(await statusOf(cluster, 'GET', 'agent/self', RECOVERY)).toBe(200);
-    expect((await cluster.call('GET', 'agent/health/service/name/local')).status).toBe(500);
+    expect((await cluster.call('GET', 'agent/health/service/name/local', { via: NEW })).status).toBe(500);
     for (const path of ['services', 'checks', 'self'])
       await cluster.ok('GET', `agent/${path}`, { token: tokens.created });
   }));

@@ -114,12 +114,12 @@ test('the token that registered a floating service reaches its agent only for an
       body: { Name: 'more', ServiceID: IDS[0], ...TTL },
     });
     const { local } = cluster.agent('client1');
-    expect(local.checks().has('more')).toBe(true);
+    await cluster.ok('PUT', 'agent/check/pass/more', { token });
     await cluster.ok('PUT', 'agent/check/warn/service:b-db', { via: APPLICATION_HOST });
     await cluster.eventually(() => expect(local.checks().get('alias').Status).toBe('warning'));
   }));
 
-test('a check that another token adds is at its agent when the request returns, also during other writes', () =>
+test('a check that another token adds takes a heartbeat as soon as the request returns, also during other writes', () =>
   restricted(async (cluster) => {
     const token = (await createTeams(cluster)).a.SecretID;
     const missing = [];
@@ -127,7 +127,8 @@ test('a check that another token adds is at its agent when the request returns, 
       for (let n = 0; n < 10; n++) {
         const Name = `${ServiceID}-${n}`;
         await cluster.ok('PUT', 'agent/check/register', { token, body: { Name, ServiceID, ...TTL } });
-        if (!cluster.agent('client1').local.checks().has(Name)) missing.push(Name);
+        if ((await cluster.call('PUT', `agent/check/pass/${Name}`, { token })).status !== 200)
+          missing.push(Name);
       }
     };
     // The response to a read arrives after those to later writes.

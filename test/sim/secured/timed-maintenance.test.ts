@@ -5,7 +5,7 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { maintenanceCheck } from '../../../node/agent/local/maintenance.ts';
+import { maintenanceCheck } from '../../../node/definitions/maintenance.ts';
 import { encodeCommand } from '../../../node/server/commands/commands.ts';
 import { endFields } from '../../../shared/model/timed-maintenance.ts';
 import { CLIENTS, SERVERS, SecuredCluster } from './cluster.ts';

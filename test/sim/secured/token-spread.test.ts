@@ -84,7 +84,10 @@ test('a floating service moves without its token, and keeps its health', () =>
     const local = cluster.agent(second).local;
     await cluster.eventually(async () => expect(local.services().size).toBe(1));
     // Another caller's write gets the placement in its response.
-    await cluster.ok('PUT', 'agent/check/register', { body: { Name: 'more', ServiceID: 'a-web', ...TTL } });
+    await cluster.ok('PUT', 'agent/check/register', {
+      via: second,
+      body: { Name: 'more', ServiceID: 'a-web', ...TTL },
+    });
     expect(applied.mock.calls.map(([record]) => record.token)).toEqual(['', '']);
     await cluster.ok('PUT', 'agent/check/fail/service:a-web', { token });
     await cluster.eventually(async () => expect(await cluster.resolve('a-web')).toEqual([]));

@@ -3,7 +3,13 @@
 import { repeat } from '../../../../shared/env.ts';
 import { refused, toConsulError } from '../../../../shared/errors.ts';
 import { LEADER_TICK_MS } from '../../../../shared/floating/floating-timing.ts';
-import { LINK_FINDING_TEXTS, type LinkFinding } from '../../../../shared/model/floating.ts';
+import {
+  type FloatingPart,
+  type FloatingPlace,
+  LINK_FINDING_TEXTS,
+  type LinkFinding,
+} from '../../../../shared/model/floating.ts';
+import type { GossipMember } from '../../../gossip/types.ts';
 import {
   type ExchangeRequest,
   type ExchangeResponse,
@@ -26,12 +32,17 @@ import { LiveMover } from './live-mover.ts';
 import { Mailboxes } from './mailboxes.ts';
 import { Opinions } from './opinions.ts';
 import type { FloatingParts } from './parts.ts';
+import { chooseHost, decline, type Members } from './placement.ts';
+import { RecentOutputs } from './recent-outputs.ts';
 import { relayHeartbeat, relayRecheck } from './relay.ts';
+import { ReturningAgents } from './returning-agents.ts';
 
 const PRUNE_MS = 60_000;
 
 /** The tasks of one leadership term. Its state is not replicated: agents repeat their open requests to a new leader. */
 export class FloatingCoordinator {
+  readonly outputs: RecentOutputs;
+  readonly #returning: ReturningAgents;
   readonly #parts: FloatingParts;
   readonly #mover: LiveMover;
   readonly #balancer: Balancer;
@@ -48,6 +59,8 @@ export class FloatingCoordinator {
       hosts: new HostView(context, findings),
       paths: new GatewayPaths(),
     };
+    this.outputs = new RecentOutputs(context.tables);
+    this.#returning = new ReturningAgents(this.#parts);
     const disagreements = new Disagreements(this.#parts);
     this.#mover = new LiveMover(this.#parts, disagreements);
     this.#balancer = new Balancer(this.#parts, this.#mover);
@@ -86,7 +99,25 @@ export class FloatingCoordinator {
   }
 
   relay(heartbeat: RelayedHeartbeat): Promise<boolean> {
-    return relayHeartbeat(this.#parts, this.#mover, heartbeat);
+    return relayHeartbeat(this.#parts, this.#mover, this.outputs, heartbeat);
+  }
+
+  /** See `chooseHost`. */
+  chooseHost(
+    parts: readonly FloatingPart[],
+    receiver: string,
+    isDirect: boolean,
+    members: Members,
+  ): GossipMember {
+    return chooseHost(this.#parts, parts, receiver, isDirect, members);
+  }
+
+  decline(place: FloatingPlace): Promise<boolean> {
+    return decline(this.#parts, place);
+  }
+
+  isPolling(node: string): boolean {
+    return this.#parts.mailboxes.isResponsive(node);
   }
 
   recheck(recheck: RelayedRecheck): Promise<boolean> {
@@ -119,6 +150,7 @@ export class FloatingCoordinator {
       if (change.finding.Kind === 'leader-unreachable' && !change.isResolved)
         void this.#balancer.moveAllFrom(change.finding.Node);
     }
+    this.#returning.tick();
     if (tables.floating.size === 0) return;
     this.#homecomings.tick();
     this.#balancer.tick();

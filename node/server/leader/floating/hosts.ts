@@ -159,7 +159,7 @@ function equivalents(
 }
 
 /** Whether an agent can take the service without changing its health. */
-function fitFor(record: FloatingRecord): (host: Host) => boolean {
+export function fitFor(record: FloatingRecord): (host: Host) => boolean {
   const needsScripts = hasScript(record);
   return ({ isDraining, isHealthy, isIsolated, isStopping, runsScripts }) =>
     !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !needsScripts);
@@ -187,7 +187,7 @@ export function preferring<T>(isPreferred: (item: T) => boolean, items: readonly
 }
 
 /**
- * The order in which gateways choose hosts: client agents first, each group by rendezvous hash. A service follows the
+ * Client agents first, each group by rendezvous hash. A service follows the
  * target of its alias check.
  */
 function ranked(record: FloatingRecord, hosts: readonly Host[]): Host[] {

@@ -1,4 +1,4 @@
-/** Passes a request to a floating service's agent for a gateway that cannot reach it. */
+/** Passes a request to a floating service's agent for a gateway that may not or cannot reach it. */
 
 import { ConsulError, refused } from '../../../../shared/errors.ts';
 import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
@@ -7,6 +7,7 @@ import { nameKey } from '../../../state/collections/byte-text.ts';
 import { findCheck, hasTtl } from './check-tasks.ts';
 import type { LiveMover } from './live-mover.ts';
 import type { FloatingParts } from './parts.ts';
+import type { RecentOutputs } from './recent-outputs.ts';
 
 const MAX_ID_LENGTH = 64;
 
@@ -17,6 +18,7 @@ const MAX_ID_LENGTH = 64;
 export async function relayHeartbeat(
   { context, findings, hosts, mailboxes }: FloatingParts,
   mover: LiveMover,
+  outputs: RecentOutputs,
   { check, id, result, source, unreachable }: RelayedHeartbeat,
 ): Promise<boolean> {
   await mover.handoverOf(findCheck(context.tables(), check)?.record.id ?? '');
@@ -24,21 +26,24 @@ export async function relayHeartbeat(
   if (found === undefined) return false;
   if (!hasTtl(found.definition))
     throw refused(`CheckID ${JSON.stringify(check)} does not have associated TTL`);
-  const { node } = found.record;
+  const { generation, node } = found.record;
   const task = {
     kind: 'heartbeat',
     check: found.check.CheckID,
     result: clipped(result),
     id: id.slice(0, MAX_ID_LENGTH),
+    generation,
     ...(source && { source }),
   } as const;
-  const isDelivered = hosts.get(node) && (await mailboxes.ask(node, task, SECOND_OPINION_MS));
-  if (!isDelivered)
+  const applied = hosts.get(node) && (await mailboxes.ask(node, task, SECOND_OPINION_MS));
+  if (!applied)
     throw new ConsulError(
       'timeout',
       503,
       `The agent of check ${JSON.stringify(check)} did not acknowledge the update.`,
     );
+  // An agent of 0.11.0 does not say what it has stored.
+  if (applied.output !== '' || result.output === '') outputs.note(node, task.check, applied.output);
   if (unreachable === node) findings.relayed(node, check, context.env.clock.monotonicMs());
   return true;
 }
@@ -51,7 +56,7 @@ export async function relayRecheck(
   { context, hosts, mailboxes }: FloatingParts,
   recheck: RelayedRecheck,
 ): Promise<boolean> {
-  const node = context.tables().floating.get(nameKey(recheck.service))?.node;
+  const node = context.tables().floatingByService.get(nameKey(recheck.service))?.node;
   if (node === undefined) return false;
   const task = { kind: 'recheck', ...recheck } as const;
   if (hosts.get(node) && (await mailboxes.ask(node, task, SECOND_OPINION_MS))) return true;

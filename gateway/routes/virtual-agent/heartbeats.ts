@@ -1,0 +1,225 @@
+/** Sends heartbeats and rechecks to the agent that the leader has named, and remembers it, so that they need no leader. */
+
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import {
+  agentKey,
+  type GatewayView,
+  GENERATION_HEADER,
+  type NamedAgent,
+  PLACED_HEADER,
+  Placed,
+  subjectOf,
+  undeterminedText,
+} from '../../../shared/http/virtual-agent.ts';
+import { validationError } from '../../../shared/model/schema.ts';
+import { tokenOf } from '../../http/caller.ts';
+import { callerOf, derivedHeaders } from '../../http/headers.ts';
+import { headerOf, parseJson, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
+import { decodeField } from '../../http/target.ts';
+import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
+import type { PoolRequest } from '../../upstream/request.ts';
+import { isLeadershipLost } from '../../upstream/retry-rules.ts';
+import type { Context } from './agents.ts';
+import { outcomeOf } from './outcome.ts';
+import { deliverFloating } from './relay.ts';
+import { retrying } from './retry.ts';
+import { directionIn, nodeNamed, poolView, type ToLeader } from './to-leader.ts';
+import { type Subject, unlessOrphaned, withoutServers } from './unresolved.ts';
+
+/** Where one caller's heartbeats for one ID go. */
+interface Route {
+  /** Undefined if the gateway does not use the agent. */
+  readonly node: PoolNode | undefined;
+  /** The agent's `deaths` at that time. One that has been reported dead may still accept updates for what has moved away. */
+  readonly deaths: number;
+  /** The generation that a floating service's agent has yet to confirm, or 0. Undefined for an agent's own service. */
+  generation: number | undefined;
+  /** A monotonic time before the leader was asked. */
+  readonly namedMs: number;
+}
+
+const MAX_ROUTES = 50_000;
+/** An agent still accepts updates if it has missed a service's move. */
+const MAX_AGE_MS = 60_000;
+/** How long to wait for a leader that was not known to be gone. */
+const LOOKUP_RETRY_MS = 2000;
+/** A silent leader must not use up a short TTL. */
+const LOOKUP_LIMIT_MS = 1000;
+const INTERNAL: ReadonlySet<string> = new Set([PLACED_HEADER]);
+
+const withoutGeneration = derivedHeaders((headers) => [...headers, GENERATION_HEADER, '0']);
+
+export class Heartbeats {
+  readonly #context: Context;
+  readonly #toLeader: ToLeader;
+  /** The token is part of the key, because an agent gets it only after the leader has authorized it. */
+  readonly #routes = new LruCache<string, Route>(MAX_ROUTES);
+  /** Drawn on first use, because Workers have no randomness in their global scope. */
+  #idPrefix: string | undefined;
+  #sent = 0;
+
+  constructor(context: Context, toLeader: ToLeader) {
+    this.#context = context;
+    this.#toLeader = toLeader;
+  }
+
+  async send(given: PoolRequest, kind: 'service' | 'check', id: string): Promise<UpstreamResponse> {
+    const { poller, random } = this.#context;
+    this.#idPrefix ??= random.next().toString(36).slice(2);
+    // The ID lets an agent ignore an abandoned attempt that arrives after the relayed one.
+    const request = {
+      ...given,
+      requestId: `${this.#idPrefix}-${++this.#sent}`,
+      headers: poller.named(given.headers),
+    };
+    const subject = { kind, id };
+    const attempt = async () => outcomeOf(request, await this.#attempt(request, subject));
+    const { response } = await retrying(this.#context, request, attempt);
+    return response.status === 404 ? unlessOrphaned(this.#context, request, subject, response) : response;
+  }
+
+  /** Notes where the heartbeats of a service go that the request has changed. @returns the response for the caller */
+  learnFrom(request: PoolRequest, response: UpstreamResponse): UpstreamResponse {
+    const header = headerOf(response.headers, PLACED_HEADER);
+    if (header === undefined) return response;
+    const value = parseJson(decodeField(header) ?? '');
+    if (validationError(Placed, value) === undefined) {
+      // The schema has just been checked.
+      const placed = value as Placed;
+      for (const id of placed.Checks)
+        this.#remember(keyOf(request, { kind: 'check', id }), this.#routeTo(placed, this.#nowMs()));
+    }
+    return { ...response, headers: withoutHeaders(response.headers, INTERNAL) };
+  }
+
+  async #attempt(request: PoolRequest, subject: Subject): Promise<UpstreamResponse> {
+    const { isLongRunning, poller, settings } = this.#context;
+    const key = keyOf(request, subject);
+    let route = this.#routes.get(key);
+    // Only a leader moves a service.
+    if (route !== undefined && (this.#isCurrent(route) || poller.isDegraded())) {
+      const response = await this.#deliver(request, route);
+      if (response !== undefined && response.status !== 404 && response.status !== 403) return response;
+      if (response?.status === 404) this.#routes.delete(key);
+      route = undefined;
+    }
+    const response = poller.isOutage() ? undefined : await this.#ask(request, subject, key, {});
+    const fallback = response ?? (route && (await this.#deliver(request, route)));
+    if (fallback !== undefined) return fallback;
+    const { node, response: found } = await withoutServers(this.#context, request, subject);
+    // The servers may only be stalling. A Worker has too few subrequests to find out.
+    const mayPass = isLongRunning && !poller.isOutage(settings.retryDeadlineMs);
+    if (node === undefined && found.status === 503 && mayPass)
+      throw retryable(undeterminedText(subjectOf(subject)));
+    // It serves until there is a leader to ask.
+    if (node !== undefined)
+      this.#remember(key, {
+        node,
+        deaths: node.deaths,
+        generation: undefined,
+        namedMs: Number.NEGATIVE_INFINITY,
+      });
+    return found;
+  }
+
+  /** Asks the leader, and delivers to the agents that it names. @returns undefined if the servers cannot tell */
+  async #ask(
+    request: PoolRequest,
+    subject: Subject,
+    key: string,
+    view: GatewayView,
+  ): Promise<UpstreamResponse | undefined> {
+    const { poller } = this.#context;
+    const askedMs = this.#nowMs();
+    const lookup = {
+      ...request,
+      requestId: undefined,
+      retryForMs: LOOKUP_RETRY_MS,
+      limitMs: LOOKUP_LIMIT_MS,
+    };
+    const reply = await this.#toLeader(lookup, {
+      ...poolView(this.#context),
+      ...view,
+      ...(poller.isDegraded() && { isLeaderless: true }),
+    }).catch((error: unknown) => (error instanceof ConsulError ? undefined : Promise.reject(error)));
+    if (reply === undefined || (await isLeadershipLost(reply))) return undefined;
+    const agents = directionIn(reply)?.Agents;
+    if (agents === undefined) {
+      this.#routes.delete(key);
+      return reply;
+    }
+    let response = reply;
+    for (const agent of agents) {
+      if (agent.Generation === undefined && nodeNamed(this.#context, agent.Name) === undefined)
+        await poller.refresh();
+      const route = this.#routeTo(agent, askedMs);
+      const delivered = await this.#deliver(request, route);
+      if (agent.Generation !== undefined && (delivered === undefined || delivered.status === 404))
+        throw pending(subject);
+      if (delivered === undefined)
+        return this.#ask(request, subject, key, {
+          unreachable: [...(view.unreachable ?? []), agentKey(agent.Name)],
+        });
+      if (delivered.status !== 200) return delivered;
+      // Each copy of an instance gets each heartbeat, so these always ask the leader.
+      if (agents.length === 1) this.#remember(key, route);
+      else this.#routes.delete(key);
+      response = delivered;
+    }
+    return response;
+  }
+
+  /** @returns undefined if the agent did not get it @throws ConsulError if that is unknown, and no relay can tell */
+  async #deliver(request: PoolRequest, route: Route): Promise<UpstreamResponse | undefined> {
+    const { generation, node } = route;
+    const headers = generation
+      ? [...request.headers, GENERATION_HEADER, `${generation}`]
+      : withoutGeneration(request.headers);
+    if (generation !== undefined) {
+      const response = await deliverFloating(this.#context, node, request, headers);
+      if (response?.status === 200) route.generation = 0;
+      return response;
+    }
+    if (node === undefined || !canOwn(node, this.#nowMs())) return undefined;
+    try {
+      return await this.#context.sendTo(node, { ...request, headers });
+    } catch (error) {
+      if (error instanceof ConsulError && error.applied === 'no' && error.code !== 'rate-limited')
+        return undefined;
+      throw error;
+    }
+  }
+
+  #isCurrent({ deaths, namedMs, node }: Route): boolean {
+    const isRecent = this.#nowMs() - namedMs < MAX_AGE_MS && namedMs >= this.#context.poller.sharedCheckMs();
+    return isRecent && (node === undefined || (node.isAlive && node.deaths === deaths));
+  }
+
+  #routeTo({ Generation, Name }: NamedAgent, namedMs: number): Route {
+    const node = nodeNamed(this.#context, Name);
+    return { node, deaths: node?.deaths ?? 0, generation: Generation, namedMs };
+  }
+
+  /** Copies the key, because a substring would retain its whole request. */
+  #remember(key: string, route: Route): void {
+    this.#routes.set(structuredClone(key), route);
+  }
+
+  #nowMs(): number {
+    return this.#context.clock.monotonicMs();
+  }
+}
+
+function keyOf(request: PoolRequest, { id, kind }: Subject): string {
+  const token = tokenOf(request.target, request.headers);
+  return `${kind} ${callerOf(request)} ${token.length} ${token}${id}`;
+}
+
+function pending(subject: Subject): ConsulError {
+  return retryable(`The agent of ${subjectOf(subject)} is unavailable, and no other has taken it over yet.`);
+}
+
+function retryable(text: string): ConsulError {
+  return new ConsulError('timeout', 503, text, { applied: 'no' });
+}

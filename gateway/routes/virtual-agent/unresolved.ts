@@ -1,0 +1,98 @@
+/** Requests about an ID that the servers cannot know: they are down, or its agent keeps it from a lost cluster. */
+
+import { ConsulError } from '../../../shared/errors.ts';
+import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
+import { subjectOf, undeterminedText } from '../../../shared/http/virtual-agent.ts';
+import { textResponse, type UpstreamResponse } from '../../http/message.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
+import type { PoolRequest } from '../../upstream/request.ts';
+import { isLeadershipLost } from '../../upstream/retry-rules.ts';
+import { type Context, LOCAL_TIMEOUT_MS, nameOf, placedIdOf } from './agents.ts';
+import { isTrusted } from './to-leader.ts';
+
+export interface Subject {
+  readonly kind: string;
+  readonly id: string;
+}
+
+/** `node` is the agent that has the ID, if one was found. */
+interface Found {
+  readonly response: UpstreamResponse;
+  readonly node?: PoolNode;
+}
+
+/** Bounds the time, and a Worker's subrequests. */
+const MAX_TRIED = 16;
+
+/** For heartbeats and reads, which change nothing for good. */
+export async function withoutServers(
+  context: Context,
+  request: PoolRequest,
+  subject: Subject,
+): Promise<Found> {
+  // A client agent may have been ejected only because it was waiting for the servers.
+  const nodes = context.pool
+    .nodes()
+    .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
+  return (await tryEach(context, request, subject, nodes)).found ?? { response: undetermined(subject) };
+}
+
+export function orphanKeepers({ awaited, pool }: Context): PoolNode[] {
+  return awaited.holders().flatMap((name) => pool.byName(name) ?? []);
+}
+
+/** @param unknown the leader's 404 */
+export async function unlessOrphaned(
+  context: Context,
+  request: PoolRequest,
+  subject: Subject,
+  unknown: UpstreamResponse,
+): Promise<UpstreamResponse> {
+  const keepers = orphanKeepers(context);
+  if (keepers.length === 0) return unknown;
+  const { found, isComplete } = await tryEach(context, request, subject, keepers);
+  // A heartbeat keeps the 404 on which clients register again.
+  return (
+    found?.response ??
+    (isComplete || request.kind.idempotency === 'idempotent' ? unknown : undetermined(subject))
+  );
+}
+
+/** Sends the request to one agent after the other, in the order in which the leader would have placed the ID. */
+async function tryEach(
+  context: Context,
+  request: PoolRequest,
+  subject: Subject,
+  all: readonly PoolNode[],
+): Promise<{ found?: Found; isComplete: boolean }> {
+  const nodes = byRendezvous(
+    placedIdOf(subject),
+    all.filter((node) => isTrusted(context, node, request)),
+    nameOf,
+  )
+    .sort((a, b) => Number(a.role === 'server') - Number(b.role === 'server'))
+    .slice(0, MAX_TRIED);
+  let isComplete = nodes.length === all.length;
+  let denial: Found | undefined;
+  for (const node of nodes) {
+    try {
+      const response = await context.sendTo(
+        node,
+        request,
+        request.kind.blocking ? undefined : LOCAL_TIMEOUT_MS,
+      );
+      if (response.status === 403) denial ??= { response };
+      else if (await isLeadershipLost(response)) isComplete = false;
+      else if (response.status !== 404) return { found: { response, node }, isComplete };
+    } catch (error) {
+      if (!(error instanceof ConsulError) || (error.applied !== 'no' && request.kind.replay !== 'always'))
+        throw error;
+      isComplete = false;
+    }
+  }
+  return { ...(denial && { found: denial }), isComplete };
+}
+
+function undetermined(subject: Subject): UpstreamResponse {
+  return textResponse(503, undeterminedText(subjectOf(subject)));
+}
