@@ -2,16 +2,16 @@
 
 import type { Fault } from './world/faults.ts';
 
-export interface Shrinkable {
-  readonly faults: readonly Fault[];
+export interface Shrinkable<F = Fault> {
+  readonly faults: readonly F[];
   /** The maximum number of operations per client. */
   readonly operations: number;
 }
 
 /** @returns the violation's message, or undefined if the history passes */
-export type TryHistory = (history: Shrinkable) => Promise<string | undefined>;
+export type TryHistory<F = Fault> = (history: Shrinkable<F>) => Promise<string | undefined>;
 
-export interface Shrunk extends Shrinkable {
+export interface Shrunk<F = Fault> extends Shrinkable<F> {
   readonly failure: string;
   readonly runs: number;
 }
@@ -24,15 +24,15 @@ export interface Shrunk extends Shrinkable {
  * @param failure the violation of the full history
  * @param mayTry whether another run is allowed after the given number of runs
  */
-export async function shrink(
-  whole: Shrinkable,
+export async function shrink<F>(
+  whole: Shrinkable<F>,
   failure: string,
-  attempt: TryHistory,
+  attempt: TryHistory<F>,
   mayTry: (runs: number) => boolean,
-): Promise<Shrunk> {
-  let best: Shrunk = { ...whole, failure, runs: 0 };
+): Promise<Shrunk<F>> {
+  let best: Shrunk<F> = { ...whole, failure, runs: 0 };
   let runs = 0;
-  const isWorse = async (history: Shrinkable): Promise<boolean> => {
+  const isWorse = async (history: Shrinkable<F>): Promise<boolean> => {
     if (!mayTry(runs)) return true;
     runs++;
     const failed = await attempt(history);

@@ -1,8 +1,10 @@
 /** A default-deny cluster in simulated time: three servers, two clients and a gateway, with least-privilege tokens. */
 
 import { BlockList } from 'node:net';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { allHeaders } from '../../../gateway/upstream/transport.ts';
 import type { CheckConnection, CheckProbe } from '../../../node/agent/checks/types.ts';
 import { PRODUCT_VERSION } from '../../../node/agent/product-version.ts';
 import type { Config } from '../../../node/config/config.ts';
@@ -32,6 +34,7 @@ import { Links } from '../world/links.ts';
 import { PoolOracle } from '../world/pool-view.ts';
 import { SocketNetwork } from '../world/sockets.ts';
 import { type SimulatedAgent, startAgent } from './agent.ts';
+import { DATA_DIRS, simulateDataDirs } from './data-dirs.ts';
 import { trackZlib } from './zlib.ts';
 
 export const SERVERS = ['server1', 'server2', 'server3'];
@@ -70,6 +73,8 @@ export interface ClusterOptions {
   readonly hasSecondGateway?: boolean;
   readonly gatewaySettings?: Readonly<Record<string, string>>;
   readonly agentSettings?: Partial<Config>;
+  /** Lets agents keep their own services and checks across a restart. */
+  readonly hasDataDirs?: boolean;
   /** Enables the Connect CA and network coordinates. */
   readonly hasAllFeatures?: boolean;
   /** Lets agents check their own tokens periodically, as real ones do. */
@@ -104,6 +109,7 @@ export class SecuredCluster {
   ): Promise<void> {
     const cluster = new SecuredCluster(log, options);
     using zlib = trackZlib();
+    using _ = options.hasDataDirs ? simulateDataDirs() : undefined;
     let isDone = false;
     const result = cluster.#start().then(() => scenario(cluster));
     void Promise.allSettled([result]).then(() => {
@@ -281,8 +287,8 @@ export class SecuredCluster {
   }
 
   /** Starts a gateway that has ended again. */
-  restartGateway(name: string): void {
-    this.gateway(name).boot({ GATEWAY_TOKEN, ...this.#options.gatewaySettings });
+  restartGateway(name: string, settings = this.#options.gatewaySettings): void {
+    this.gateway(name).boot({ GATEWAY_TOKEN, ...settings });
     announceRestart(this.gateway(name).host, this.#around);
   }
 
@@ -301,6 +307,19 @@ export class SecuredCluster {
   /** Ends a gateway's pending requests to an agent. Simulated HTTP has no keepalive that would. */
   closeConnections(gateway: string, node: string): void {
     this.#around.http.closeConnections(this.ipOf(gateway), this.ipOf(node));
+  }
+
+  /** Shows all that reaches an agent, over HTTP or RPC, with the names of the sender and the agent. */
+  tap(observe: (from: string, to: string, bytes: Buffer) => void): void {
+    this.#around.sockets.onArrival = (from, to, bytes) => observe(from.name, to.name, bytes);
+    this.#around.http.onArrival = (from, to, request) => {
+      const head = Buffer.from([request.method, request.target, ...allHeaders(request), ''].join('\n'));
+      observe(
+        from.name,
+        to.name,
+        request.body.kind === 'bytes' ? Buffer.concat([head, request.body.bytes]) : head,
+      );
+    };
   }
 
   /** The address of an agent or gateway. */
@@ -394,6 +413,7 @@ export class SecuredCluster {
       ...configOf(host, nodeId, isServer),
       readReplica: this.#readReplicas.has(node),
       disableCoordinates: !hasAllFeatures,
+      ...(this.#options.hasDataDirs && { dataDir: join(DATA_DIRS, nodeId) }),
       ...this.#options.agentSettings,
     };
     if (kept !== undefined) announceRestart(host, this.#around);

@@ -26,6 +26,8 @@ export class HttpNetwork {
   readonly #open = new Set<HttpCall>();
   /** While it is above 0, a connection breaks instead of delivering the response to a write. */
   lossesOfResponses = 0;
+  /** Sees each request that reaches an agent. */
+  onArrival: ((from: Host, to: Host, request: UpstreamRequest) => void) | undefined;
 
   constructor(clock: SimulatedClock, links: Links) {
     this.#clock = clock;
@@ -164,6 +166,7 @@ class HttpCall {
     this.#servedBy = { host: target, incarnation };
     target.run(incarnation, () => {
       const { host, request } = this.#parts;
+      this.#network.onArrival?.(host, target, request);
       const response = new SimulatedResponse((result) =>
         this.#travel(target.ip, host.ip, () => this.#onResponse(result)),
       );

@@ -19,6 +19,8 @@ interface Listener {
 export class SocketNetwork {
   readonly clock: SimulatedClock;
   readonly links: Links;
+  /** Sees all data that reaches a process. */
+  onArrival: ((from: Host, to: Host, bytes: Buffer) => void) | undefined;
   readonly #hosts = new Map<string, Host>();
   readonly #listeners = new Map<string, Listener>();
   readonly #open = new Set<SimulatedSocket>();
@@ -268,6 +270,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   receive(bytes: Buffer): void {
     this.host.run(this.#incarnation, () => {
       if (this.destroyed) return;
+      if (this.far !== undefined) this.#network.onArrival?.(this.far.host, this.host, bytes);
       this.#arrived.push(bytes);
       this.#flow();
     });
