@@ -3,13 +3,10 @@
 import { textHash } from '../collections/text-hash.ts';
 import { idOf } from '../instances/canonical-definition.ts';
 import { hidePasswords, hideSecrets } from '../instances/passwords.ts';
-import { originalTarget, PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
+import { originalTarget, PROBE_TARGET_KEY, SCRAPE_TAG } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
 import { idPart, rowId } from './row.ts';
-
-/** The tag that the documented scrape job selects. */
-export const SCRAPE_TAG = 'metrics';
 
 export function targetId(job: string, target: string): string {
   return idPart(`${job}-${hidePasswords(target)}`);

@@ -4,6 +4,8 @@ import { discoveredName } from '../catalog/meta-keys.ts';
 import { MAX_PAIRS, metadataProblem } from '../catalog/metadata.ts';
 import { OWNER_KEY } from './canonical-definition.ts';
 
+/** The tag that the documented scrape job selects. */
+export const SCRAPE_TAG = 'metrics';
 /** The Meta key for a target that address and port do not reproduce, such as a URL that an exporter probes. */
 export const PROBE_TARGET_KEY = 'probe_target';
 /** Starts a tag `label:NAME=VALUE`, for a label that Meta cannot hold exactly. Tags have no limits of their own. */
@@ -68,7 +70,7 @@ export function targetText(host: string, port: number): string {
   return (host.includes(':') ? `[${host}]` : host) + (port === 0 ? '' : `:${port}`);
 }
 
-function labelOfTag(tag: string): [name: string, value: string][] {
+export function labelOfTag(tag: string): [name: string, value: string][] {
   const at = tag.indexOf('=');
   if (!tag.startsWith(LABEL_TAG) || at <= LABEL_TAG.length) return [];
   const decoded = (text: string): string => text.replace(/%(25|2C|3D)/g, decodeURIComponent);

@@ -8,11 +8,15 @@ test.each([
   [['http'], ['Monitors do not count.'], 0],
   [[], [], 1],
   [undefined, [], 1],
+  [[], ['An agent does not report.'], 0, ['metrics']],
+  [['dns'], [], 1, ['metrics']],
 ])(
   'a large service with consumers over %j and the gaps %j gives %i warnings',
-  async (protocols, Gaps, count) => {
+  async (protocols, Gaps, count, Tags = []) => {
     const bodyOf = (path) =>
-      path.endsWith('/services') ? [{ Name: 'node', InstanceCount: 4 }] : Array(4).fill({ Checks: [] });
+      path.endsWith('/services')
+        ? [{ Name: 'node', InstanceCount: 4 }]
+        : Array(4).fill({ Service: { Tags }, Checks: [] });
     const client = {
       send: async ({ path }) => ({
         status: 200,

@@ -3,6 +3,7 @@
 import { consumersPath } from '../../../../shared/consumers/describe.ts';
 import { UNCOUNTED } from '../../../../shared/consumers/header.ts';
 import { isHealthy } from '../../../../shared/dns/health.ts';
+import { SCRAPE_TAG } from '../../../../shared/instances/prometheus-target.ts';
 import type { HealthEntry } from '../../../../shared/model/catalog.ts';
 import type { ConsumerList } from '../../../../shared/model/consumers.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
@@ -15,7 +16,7 @@ const MAX_SERVICES = 10;
 export const LARGE_SERVICES: FindingKind = {
   name: 'dns-answer-size',
   severity: 'warning',
-  when: 'A service has more healthy instances than `dns_config.udp_answer_limit` (3), and the queried agent has `enable_truncate` off. Only the ten largest services are checked, and none whose consumers all use HTTP, such as exporters.',
+  when: 'A service has more healthy instances than `dns_config.udp_answer_limit` (3), and the queried agent has `enable_truncate` off. Only the ten largest services are checked, and none whose consumers all use HTTP. Instances that are all tagged `metrics` count only with a known DNS client.',
   remedy:
     'This is harmless for clients that need one address. For load balancers that need all, set `dns_config.enable_truncate = true` on agents and in `-dns-config` on gateways, and give HAProxy `accepted_payload_size 8192`. See docs/guides/dns.md.',
   find: ({ largeServices = [] }) => largeServices,
@@ -42,7 +43,8 @@ export async function readLargeServices(
     const { bytes } = await client.send({ method: 'GET', path, headers: UNCOUNTED });
     const entries = JSON.parse(new TextDecoder().decode(bytes)) as HealthEntry[];
     const healthy = entries.filter((entry) => isHealthy(entry, false)).length;
-    if (healthy > limit && (await mayBeResolved(client, Name)))
+    const isScraped = entries.every(({ Service }) => Service.Tags?.includes(SCRAPE_TAG));
+    if (healthy > limit && (await mayBeResolved(client, Name, isScraped)))
       messages.push(
         `service "${Name}" has ${healthy} healthy instances, but a default DNS answer holds ${limit}`,
       );
@@ -50,12 +52,12 @@ export async function readLargeServices(
   return { messages, isFiltered: listing.headers.get('x-consul-results-filtered-by-acls') === 'true' };
 }
 
-/** False only if the leader knows all consumers, and they all use another protocol. */
-async function mayBeResolved(client: ApiClient, service: string): Promise<boolean> {
+/** Without a known DNS client, false for scrape targets, or if the leader knows all consumers. */
+async function mayBeResolved(client: ApiClient, service: string, isScraped: boolean): Promise<boolean> {
   // The check of failing lookups reports this error.
   const list = await client.get<ConsumerList>(consumersPath(service)).catch(() => undefined);
-  if (list === undefined || list.Consumers.length === 0) return true;
+  if (list?.Consumers.some(({ Protocol }) => Protocol === 'dns')) return true;
+  if (isScraped) return false;
   // The note about monitors, such as Prometheus, means no missing consumer.
-  if (list.Gaps.length > (list.Monitored ? 1 : 0)) return true;
-  return list.Consumers.some(({ Protocol }) => Protocol === 'dns');
+  return list === undefined || list.Consumers.length === 0 || list.Gaps.length > (list.Monitored ? 1 : 0);
 }
