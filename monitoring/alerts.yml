@@ -199,6 +199,14 @@ groups:
           summary: '{{ $labels.instance }} no longer keeps the registry equal to its inventory.'
           description: The registered entries stay as they are. Start `proconsul apply`, or read the reason in its log; see docs/guides/apply.md.
 
+      - alert: ProconsulApplySkipsRows
+        expr: proconsul_apply_skipped_rows > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} leaves out {{ $value }} rows of its inventory.'
+          description: Their instances stay as they are, and pruning may be suspended. Correct the rows that its log names; see docs/guides/apply.md.
+
       - alert: ProconsulDatacenterFailed
         expr: max by (remote) (consul_wan_alive_servers) == 0
         for: 2m

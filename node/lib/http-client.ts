@@ -117,7 +117,7 @@ export async function fetchJson(url: string, options: OutboundRequest = {}): Pro
 }
 
 export function basicAuthorization({ username, password }: URL): Record<string, string> {
-  if (username === '') return {};
+  if (username + password === '') return {};
   return {
     authorization: `Basic ${Buffer.from(decodeURIComponent(`${username}:${password}`)).toString('base64')}`,
   };

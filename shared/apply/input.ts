@@ -2,7 +2,7 @@
 
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { Uint64 } from '../model/schema.ts';
-import { type Column, idPart, type Row } from './row.ts';
+import { idPart, type Row } from './row.ts';
 
 /** The limit for all files of one run together. */
 export const MAX_INPUT_BYTES = 16 * 1024 * 1024;
@@ -18,20 +18,22 @@ export class LimitError extends Error {
   override readonly name = 'LimitError';
 }
 
-/** `location` is for messages: `targets.csv, row 4`. */
+export interface RowInput {
+  /** For messages: `targets.csv, row 4`. */
+  readonly location: string;
+  readonly row: Row;
+  /** The row is from a host list, so an empty address is an omission. */
+  readonly needsAddress?: boolean;
+  /** Meta keys whose values the plan must not show. */
+  readonly secretKeys?: readonly string[];
+  /** The fields for which the row's table has columns. Default: all. */
+  readonly fields?: ReadonlySet<string>;
+  /** By field, the flag that turns its column into Meta. */
+  readonly metaFlags?: Readonly<Record<string, string>>;
+}
+
 export type ServiceInput =
-  | {
-      readonly location: string;
-      readonly row: Row;
-      /** The row is from a host list, so an empty address is an omission. */
-      readonly needsAddress?: boolean;
-      /** Meta keys whose values the plan must not show. */
-      readonly secretKeys?: readonly string[];
-      /** Check columns whose empty cells stand for the registered values. */
-      readonly keptColumns?: readonly Column[];
-      /** By field, the flag that turns its column into Meta. */
-      readonly metaFlags?: Readonly<Record<string, string>>;
-    }
+  | RowInput
   | {
       readonly location: string;
       readonly definition: ServiceDefinition;
@@ -48,11 +50,20 @@ export interface KeyInput {
   readonly flags: Uint64;
 }
 
+/** What is known of a row, host or target that has a problem. */
+export interface UnreadableRow {
+  readonly id?: string | undefined;
+  /** Only if it is valid. */
+  readonly address?: string | undefined;
+}
+
 export interface Input {
   readonly services: readonly ServiceInput[];
   readonly keys: readonly KeyInput[];
   /** Each starts with its location and ends with a remedy. */
   readonly problems: readonly string[];
+  /** One for each of the problems that concern a single row. */
+  readonly unreadable: readonly UnreadableRow[];
   /** Warnings about guessed, unread or altered input. */
   readonly warnings: readonly string[];
   /** The rows and sheets that declare nothing, each with its reason: `hosts.csv, rows 3-4: comment`. */
@@ -66,6 +77,7 @@ export const emptyInput = (): InputBuilder => ({
   services: [],
   keys: [],
   problems: [],
+  unreadable: [],
   warnings: [],
   skipped: [],
 });
@@ -75,6 +87,7 @@ export function mergeInputs(inputs: readonly Input[]): Input {
     services: inputs.flatMap(({ services }) => services),
     keys: inputs.flatMap(({ keys }) => keys),
     problems: inputs.flatMap(({ problems }) => problems),
+    unreadable: inputs.flatMap(({ unreadable }) => unreadable),
     warnings: inputs.flatMap(({ warnings }) => warnings),
     skipped: inputs.flatMap(({ skipped }) => skipped),
   };
@@ -96,6 +109,8 @@ export function formatOfName(fileName: string): Format | undefined {
   return FORMATS.get(/\.(\w+)$/.exec(fileName)?.[1]?.toLowerCase() ?? '');
 }
 
+export const NETBOX_REMEDY =
+  'for NetBox, install netbox-plugin-prometheus-sd and read /api/plugins/prometheus-sd/devices/?status=active';
 export const STDIN_NAME = '<stdin>';
 export const NEEDS_SERVICE = 'no service name; to set one, add -service NAME';
 

@@ -10,14 +10,16 @@ import {
 } from '../instances/canonical-definition.ts';
 import { probesLocalhost } from '../instances/local-checks.ts';
 import { mistakesOf, RULES } from '../instances/mistakes.ts';
-import { hidePasswords, hideSecrets, isCredentialName, quoted } from '../instances/passwords.ts';
+import { hidePasswords, hideSecrets, quoted } from '../instances/passwords.ts';
 import { publicUrl } from '../instances/redaction.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
-import type { ServiceInput } from './input.ts';
+import { credentialProblem, isCredential, shownTag, withoutCredentialLabels } from './credentials.ts';
+import type { RowInput, ServiceInput, UnreadableRow } from './input.ts';
 import { type KeyPolicy, keyWarnings, newKeys, refusedKey } from './key-policy.ts';
 import { withoutGuard } from './maintenance-guard.ts';
+import { withKeptCells, withKeptEndpoints } from './missing-columns.ts';
 import {
   deregister,
   idKey,
@@ -26,8 +28,9 @@ import {
   register,
   type Send,
 } from './registry.ts';
-import { definitionOfRow, type Row, rowId, rowProblems, withKeptChecks } from './row.ts';
+import { type CellProblem, definitionOfRow, type Row, rowId, rowProblems } from './row.ts';
 import { shownId, withDistinctPages, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
+import { endpointKey, placeholderProblem, unclaimed } from './skipped-rows.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
 export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
@@ -62,7 +65,7 @@ export interface ServiceStep extends Step {
 export interface Plan<S extends Step = Step> {
   readonly steps: readonly S[];
   readonly unchanged: number;
-  /** A plan with problems must not be executed. */
+  /** A plan with problems must not be executed, unless all are `InputPlan.rowProblems`. */
   readonly problems: readonly string[];
 }
 
@@ -74,6 +77,14 @@ export interface ServicePlan extends Plan<ServiceStep> {
 export interface InputPlan extends ServicePlan {
   /** The owner's instances that are not in the input. */
   readonly missing: readonly RegisteredInstance[];
+  /** How many of the problems concern a single row or target. The steps leave its instance as it is. */
+  readonly rowProblems: number;
+  /** How many rows and targets have problems, including `PlanOptions.unreadable`. */
+  readonly unreadableRows: number;
+  /** Nothing is pruned, because an unreadable row could stand for any instance. */
+  readonly isPruningSuspended: boolean;
+  /** The rows that are registered under another ID. */
+  readonly skipped: readonly string[];
 }
 
 export interface PlanOptions {
@@ -84,6 +95,11 @@ export interface PlanOptions {
   readonly takeOver?: boolean;
   /** Confirms that floating services without an address are intended. */
   readonly allowsAgentAddress?: boolean;
+  readonly allowsCredentials?: boolean;
+  /** Nobody confirms the plan. */
+  readonly isUnattended?: boolean;
+  /** The rows that their readers have refused. */
+  readonly unreadable?: readonly UnreadableRow[];
   readonly keyPolicy?: KeyPolicy | undefined;
   /** Further validation of a definition that is about to be written. Returns the problem. */
   readonly validate?: (definition: ServiceDefinition) => string | undefined;
@@ -94,71 +110,62 @@ export function planServices(
   instances: readonly RegisteredInstance[],
   options: PlanOptions,
 ): InputPlan {
+  const { owner } = options;
   const registered = Map.groupBy(instances, idKey);
-  const inputs = withDistinctPages(
-    withDistinctTargets(
-      declared,
-      instances.map(({ Definition }) => Definition),
-    ),
-    (id) => registered.get(id.toLowerCase())?.[0]?.Definition,
+  const presentAs = (id: string): RegisteredInstance | undefined => {
+    const all = registered.get(id.toLowerCase());
+    return all?.find(({ Source }) => Source === 'floating') ?? all?.[0];
+  };
+  const definitionAs = (id: string) => presentAs(id)?.Definition;
+  const definitions = instances.map(({ Definition }) => Definition);
+  const safe = options.allowsCredentials
+    ? { inputs: declared, warnings: [] }
+    : withoutCredentialLabels(declared);
+  const { inputs, ambiguous } = withKeptEndpoints(
+    withDistinctPages(withDistinctTargets(safe.inputs, definitions), definitionAs),
+    definitionAs,
+    definitions.filter((each) => owner === '' || ownerOf(each) === owner),
   );
-  const locations = new Map<string, string>();
-  const checkOwners = new Map<string, string>();
+  const byId = Map.groupBy(inputs, (input) => idOfInput(input).toLowerCase());
+  const strangers = instances.filter((instance) => !byId.has(idKey(instance)));
+  const absent = new Set(strangers.filter(({ Definition }) => owner !== '' && ownerOf(Definition) === owner));
+  const context: Context = {
+    options,
+    ambiguous,
+    pruned: new Set(options.prune ? absent : []),
+    strangers: Map.groupBy(strangers, ({ Definition }) => endpointKey(Definition)),
+    checkOwners: new Map(),
+  };
   const steps: ServiceStep[] = [];
   const problems: string[] = [];
-  const warnings: string[] = [];
+  const skipped: string[] = [];
+  const warnings = [...safe.warnings];
+  const unreadable = [...(options.unreadable ?? [])];
+  let [unchanged, rowProblems] = [0, 0];
   for (const input of inputs) {
-    const { location } = input;
-    const id = 'row' in input ? rowId(input.row) : idOf(input.definition);
-    const key = id.toLowerCase();
-    const first = locations.get(key);
-    if (first === undefined) locations.set(key, location);
-    else if (id !== '')
-      problems.push(
-        `${location}${'row' in input ? ', column id' : ''}: duplicate ID ${JSON.stringify(id)}, first used in ${first}; remove one, or give each its own id`,
+    const id = idOfInput(input);
+    const [first = input, second] = id === '' ? [] : (byId.get(id.toLowerCase()) ?? []);
+    const present = presentAs(id);
+    const outcome = first === input ? planInput(input, present, context) : repeatedId(input, first, present);
+    if (outcome.kind === 'refused') {
+      problems.push(...outcome.problems);
+      if (!isListed(input)) continue;
+      rowProblems += outcome.problems.length;
+      unreadable.push(outcome.row);
+    } else if (outcome.kind === 'twin') {
+      absent.delete(outcome.twin);
+      skipped.push(
+        `${input.location}: its service, address and port are registered as ${quoted(shownId(outcome.twin.Definition))}; to change that instance, give the row its id`,
       );
-    const present =
-      registered.get(key)?.find(({ Source }) => Source === 'floating') ?? registered.get(key)?.[0];
-    const cells = 'row' in input ? rowProblems(input.row, present?.Definition, input.needsAddress) : [];
-    const refused =
-      'row' in input && refusedKey(options.keyPolicy, { Name: '', Meta: input.row.meta }, present);
-    if (refused) cells.push({ column: `meta.${refused.key}`, message: refused.reason });
-    problems.push(...cells.map(({ column, message }) => `${location}, column ${column}: ${message}`));
-    if (cells.length > 0 || first !== undefined) continue;
-    const described = wantedDefinition(input, present && withoutGuard(present.Definition));
-    const wanted = withOverriddenTags(described, present?.Definition);
-    const warn = (text: string): number => warnings.push(`service ${quoted(shownId(wanted))}: ${text}`);
-    if (wanted !== described && changedFields(described, wanted).length > 0)
-      warn('the registered tags differ and are kept, because enable_tag_override is set');
-    for (const { CheckID } of identifiedChecks(wanted)) {
-      const other = checkOwners.get(CheckID.toLowerCase());
-      if (other === undefined) checkOwners.set(CheckID.toLowerCase(), location);
-      else
-        problems.push(
-          `${location}: duplicate check ID ${JSON.stringify(CheckID)}, first used in ${other}; give each check its own id`,
-        );
-    }
-    const outcome = planService(wanted, present, options, ('row' in input && input.secretKeys) || []);
-    if (typeof outcome === 'string') problems.push(`${location}: ${outcome}`);
-    else if (outcome !== undefined) {
-      steps.push(outcome);
-      if ('isIdGuessed' in input && present?.Maintenance)
-        warn('the target is repeated and its labels change; check that its maintenance is for this host');
-      for (const { Text } of mistakesOf(wanted)) warn(Text);
-      if (outcome.addsKey) for (const text of keyWarnings(options.keyPolicy, present)) warn(text);
-      // Tables have their own warning about addresses.
-      if (present === undefined || present.Source === 'floating')
-        for (const text of floatingWarnings(wanted, 'row' in input || options.allowsAgentAddress)) warn(text);
+    } else {
+      warnings.push(...outcome.warnings);
+      // Either of two rows with one ID may be the wrong one.
+      if (outcome.step && !(second && present)) steps.push(outcome.step);
+      else unchanged++;
     }
   }
-  const unchanged = inputs.length - steps.length;
-  const missing = instances.filter(
-    (instance) =>
-      options.owner !== '' &&
-      ownerOf(instance.Definition) === options.owner &&
-      !locations.has(idKey(instance)),
-  );
-  for (const instance of options.prune ? missing : []) {
+  const { missing, isCertain } = unclaimed([...absent], unreadable, (id) => registered.has(id.toLowerCase()));
+  for (const instance of options.prune && isCertain ? missing : []) {
     const name = shownId(instance.Definition);
     const reason = unmanagedReason(instance);
     if (reason !== undefined) problems.push(`cannot prune ${JSON.stringify(name)}. ${reason}`);
@@ -171,7 +178,146 @@ export function planServices(
         write: (send) => deregister(send, instance),
       });
   }
-  return { steps, unchanged, missing, warnings, problems: problems.map(hidePasswords) };
+  const isPruningSuspended = Boolean(options.prune) && !isCertain;
+  return {
+    steps,
+    unchanged,
+    missing,
+    warnings,
+    skipped,
+    rowProblems,
+    unreadableRows: unreadable.length,
+    isPruningSuspended,
+    problems: problems.map(hidePasswords),
+  };
+}
+
+/** What the inputs of one plan share. */
+interface Context {
+  readonly options: PlanOptions;
+  readonly ambiguous: ReadonlySet<ServiceInput>;
+  /** The instances to prune if every row is applied. */
+  readonly pruned: ReadonlySet<RegisteredInstance>;
+  /** The instances whose IDs are not in the input, by `endpointKey`. */
+  readonly strangers: ReadonlyMap<string, readonly RegisteredInstance[]>;
+  /** By check ID, the location that has used it. */
+  readonly checkOwners: Map<string, string>;
+}
+
+type Outcome =
+  | { readonly kind: 'planned'; readonly step: ServiceStep | undefined; readonly warnings: readonly string[] }
+  | { readonly kind: 'refused'; readonly problems: readonly string[]; readonly row: UnreadableRow }
+  | { readonly kind: 'twin'; readonly twin: RegisteredInstance };
+
+export const idOfInput = (input: ServiceInput): string =>
+  'row' in input ? rowId(input.row) : idOf(input.definition);
+
+/** A row or target is one of many in an inventory. A definition is written to be applied with the rest of its file. */
+const isListed = (input: ServiceInput): boolean => 'row' in input || input.isTarget === true;
+
+const cellText = ({ column, message }: CellProblem): string => `, column ${column}: ${message}`;
+
+function repeatedId(
+  input: ServiceInput,
+  first: ServiceInput,
+  present: RegisteredInstance | undefined,
+): Outcome {
+  const problem = `${input.location}${'row' in input ? ', column id' : ''}: duplicate ID ${JSON.stringify(idOfInput(input))}, first used in ${first.location}; remove one, or give each its own id`;
+  const cells = 'row' in input ? rowProblems(input.row, present?.Definition, input.needsAddress) : [];
+  return {
+    kind: 'refused',
+    problems: [problem, ...cells.map((cell) => input.location + cellText(cell))],
+    row: {},
+  };
+}
+
+function planInput(input: ServiceInput, present: RegisteredInstance | undefined, context: Context): Outcome {
+  const { location } = input;
+  const { options, checkOwners } = context;
+  const refusal = (problems: readonly string[], address?: string): Outcome => ({
+    kind: 'refused',
+    problems: problems.map((problem) => location + problem),
+    row: { id: idOfInput(input), address },
+  });
+  if ('row' in input) {
+    const cells = cellProblems(input, present, context);
+    const address = cells.some(({ column }) => column === 'address' || column === 'name')
+      ? ''
+      : input.row.address;
+    if (cells.length > 0) return refusal(cells.map(cellText), address);
+  }
+  const described = wantedDefinition(input, present && withoutGuard(present.Definition));
+  const wanted = withOverriddenTags(described, present?.Definition);
+  const twin = present === undefined && twinOf(input, wanted, context);
+  if (twin) return { kind: 'twin', twin };
+  const problems: string[] = [];
+  for (const { CheckID } of identifiedChecks(wanted)) {
+    const other = checkOwners.get(CheckID.toLowerCase());
+    if (other === undefined) checkOwners.set(CheckID.toLowerCase(), location);
+    else
+      problems.push(
+        `: duplicate check ID ${JSON.stringify(CheckID)}, first used in ${other}; give each check its own id`,
+      );
+  }
+  const step = planService(wanted, present, options, ('row' in input && input.secretKeys) || []);
+  if (typeof step === 'string') return refusal([...problems, `: ${step}`], wanted.Address);
+  if (problems.length > 0) return refusal(problems, wanted.Address);
+  const warnings: string[] = [];
+  if (wanted !== described && changedFields(described, wanted).length > 0)
+    warnings.push('the registered tags differ and are kept, because enable_tag_override is set');
+  if (step !== undefined) {
+    if ('isIdGuessed' in input && present?.Maintenance)
+      warnings.push(
+        'the target is repeated and its labels change; check that its maintenance is for this host',
+      );
+    warnings.push(...mistakesOf(wanted).map(({ Text }) => Text));
+    if (step.addsKey) warnings.push(...keyWarnings(options.keyPolicy, present));
+    // Tables have their own warning about addresses.
+    if (present === undefined || present.Source === 'floating')
+      warnings.push(...floatingWarnings(wanted, 'row' in input || options.allowsAgentAddress));
+  }
+  return {
+    kind: 'planned',
+    step,
+    warnings: warnings.map((text) => `service ${quoted(shownId(wanted))}: ${text}`),
+  };
+}
+
+function cellProblems(
+  input: RowInput,
+  present: RegisteredInstance | undefined,
+  { options, ambiguous, pruned }: Context,
+): CellProblem[] {
+  const { row } = input;
+  const cells = rowProblems(
+    withKeptCells(input, present?.Definition),
+    present?.Definition,
+    input.needsAddress,
+  );
+  const refused = refusedKey(options.keyPolicy, { Name: '', Meta: row.meta }, present);
+  if (refused) cells.push({ column: `meta.${refused.key}`, message: refused.reason });
+  if (ambiguous.has(input))
+    cells.push({
+      column: row.address === '' ? 'address' : 'port',
+      message: 'without this column, the row fits several instances; add it',
+    });
+  const placeholder =
+    options.isUnattended &&
+    cells.length === 0 &&
+    placeholderProblem(row.address, present ? [present] : pruned);
+  return placeholder ? [{ column: 'address', message: placeholder }] : cells;
+}
+
+/** The instance that an addition would duplicate. One that the run prunes is renamed, if the input has an ID of its own. */
+function twinOf(
+  input: ServiceInput,
+  wanted: ServiceDefinition,
+  { strangers, pruned }: Context,
+): RegisteredInstance | undefined {
+  const key = isListed(input) && strangers.size > 0 ? endpointKey(wanted) : '';
+  if (key === '') return undefined;
+  const hasOwnId = !('row' in input) || input.row.id !== '';
+  return strangers.get(key)?.find((each) => !(hasOwnId && pruned.has(each)));
 }
 
 /** Decides what happens to an existing entry. `conflict`: it differs and has another owner. */
@@ -213,18 +359,18 @@ export function differences(
       (path.startsWith('meta.') && isSecretKey(path.slice('meta.'.length), secretKeys)) ||
       /checks\.\d+\.(header|body|script_args)/.test(path) ||
       (path.endsWith('.http') && /[@?]/.test(from + to));
-    const shown = path.startsWith('meta.') ? [from, to].map(hideSecrets) : [from, to];
+    const shown = /^meta\.|tags/.test(path) ? [from, to].map(hideSecrets) : [from, to];
     return isSecret ? `${path}: (hidden)` : hidePasswords(`${path}: ${shown.join(' -> ')}`);
   });
 }
 
 const isSecretKey = (key: string, secretKeys: readonly string[]): boolean =>
-  secretKeys.includes(key) || isCredentialName(key);
+  secretKeys.includes(key) || isCredential(key, '*');
 
 function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
   const wanted =
     'row' in input
-      ? definitionOfRow(withKeptChecks(withExactMeta(input.row, base), base, input.keptColumns), base)
+      ? definitionOfRow(withExactMeta(withKeptCells(input, base), base), base)
       : input.definition;
   if ('isTarget' in input) return { ...withScrapeTag(wanted, base), ID: idOf(base ?? wanted) };
   if (base === undefined) return wanted;
@@ -297,6 +443,7 @@ function planService(
   const refused = refusedKey(options.keyPolicy, definition, present);
   if (refused) return `Couldn't load metadata pair ('${refused.key}'): ${refused.reason}`;
   const problem =
+    (options.allowsCredentials ? undefined : credentialProblem(definition, present?.Definition)) ??
     // The API's message quotes the Meta value, which may be a secret.
     definitionProblem(definition)?.replace(/', '.*'\): /s, "'): ") ??
     addressProblem(definition, present?.Definition) ??
@@ -328,12 +475,16 @@ export function obstacleOf(instance: RegisteredInstance): string | undefined {
 
 export function outline(definition: ServiceDefinition, secretKeys: readonly string[]): string[] {
   const { Name, Address, Port, Tags = [], Meta = {} } = definition;
+  // A discovery mechanism has dozens of labels for each target.
+  const discovered = Object.keys(Meta).filter((key) => key.startsWith('__meta_'));
   const parts = [
     `${Name} at ${Address || "the assigned agent's address"}${Port ? ` port ${Port}` : ''}`,
-    Tags.length > 0 && `tags ${Tags.map(hidePasswords).join(' ')}`,
+    Tags.length > 0 && `tags ${Tags.map(shownTag).map(hidePasswords).join(' ')}`,
     ...Object.entries(Meta)
+      .filter(([key]) => !discovered.includes(key))
       .map(([key, value]) => `${key}=${isSecretKey(key, secretKeys) ? '(hidden)' : hideSecrets(value)}`)
       .sort(),
+    discovered.length > 0 && `${discovered.length} __meta_ label${discovered.length === 1 ? '' : 's'}`,
     ...checksOf(definition).map(checkOutline),
   ];
   return [hidePasswords(parts.filter(Boolean).join(', '))];

@@ -33,7 +33,11 @@ export function previewOf(
   const optionsAt = (at: number): TableOptions => ({ ...options[at], registered });
   const layouts = files.map(({ table }, at) => table && registeredReading(table, optionsAt(at)).layout);
   const input = mergeInputs(files.map((file, at) => file.read(optionsAt(at))));
-  const planned = planServices(input.services, instances, { owner: '', keyPolicy });
+  const planned = planServices(input.services, instances, {
+    owner: '',
+    keyPolicy,
+    allowsCredentials: options.some((each) => each.allowsCredentials),
+  });
   const problems = [
     ...withoutFlags(input.problems),
     ...input.keys.slice(0, 1).map(({ location }) => `${location}: import keys with "proconsul apply"`),
@@ -55,7 +59,12 @@ export function previewOf(
     ...[...added].flatMap((name) => dnsNameWarning(name) ?? []),
     ...withoutFlags([...input.warnings, ...planned.warnings]),
   ];
-  return { plan: { ...planned, problems }, layouts, warnings, skipped: input.skipped };
+  return {
+    plan: { ...planned, problems },
+    layouts,
+    warnings,
+    skipped: [...input.skipped, ...planned.skipped],
+  };
 }
 
 /** The page has selectors instead of flags. Drops hints, and advice of the form `; to …, add -flag`. */

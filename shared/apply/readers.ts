@@ -3,9 +3,11 @@
 import { messageOf } from '../errors.ts';
 import { entriesOf } from './documents/document.ts';
 import type { Entry } from './documents/entry.ts';
+import { labelNames } from './documents/file-sd.ts';
 import { parseHclNodes } from './documents/hcl.ts';
 import { parseJsonNodes } from './documents/json.ts';
 import { DocumentError, type Node } from './documents/node.ts';
+import { tableOfObjects, tableOfTexts } from './documents/records.ts';
 import {
   emptyInput,
   type Format,
@@ -41,6 +43,10 @@ export interface ParsedFile {
   readonly table?: Table;
   /** The lines of an Ansible inventory. */
   readonly inventory?: Table;
+  /** The names of the labels in a `file_sd` file. */
+  readonly labels?: ReadonlySet<string>;
+  /** The file as a table, if it is a list of objects with a field that is mapped. */
+  readonly asTable?: ParsedFile;
   /** A `.env` or `.properties` file, any of whose values may be a secret. */
   readonly isSettings?: boolean;
   read(options: TableOptions): Input;
@@ -50,9 +56,14 @@ export interface ParsedFile {
  * A syntax error becomes a problem of the result.
  *
  * @param sheet the sheet to read from a workbook; '' is the first that has content
+ * @param mapped the titles of the columns that the user has mapped
  * @throws LimitError, or the error of `file.text`
  */
-export async function parseFile({ name, bytes, text }: InputFile, sheet = ''): Promise<ParsedFile> {
+export async function parseFile(
+  { name, bytes, text }: InputFile,
+  sheet = '',
+  mapped: readonly string[] = [],
+): Promise<ParsedFile> {
   const signature = bytes.subarray(0, 4).join();
   if (signature === '208,207,17,224')
     return failed(
@@ -73,23 +84,28 @@ export async function parseFile({ name, bytes, text }: InputFile, sheet = ''): P
       return { ...ofEntries(name, settingEntries(content, name, format)), isSettings: true };
     if (format === 'yaml' && isIniInventory(content, name))
       return failed(`${name}: this is an INI inventory; rename it, for example to hosts.ini`);
-    return await ofDocuments(content, name, format);
+    return await ofDocuments(content, name, format, mapped);
   } catch (error) {
     return failedWith(name, error);
   }
 }
 
 /** Parses the files of one run. @throws LimitError as soon as they have too many entries together */
-export async function parseFiles(files: readonly InputFile[], sheet = ''): Promise<ParsedFile[]> {
+export async function parseFiles(
+  files: readonly InputFile[],
+  sheet = '',
+  mapped: readonly string[] = [],
+): Promise<ParsedFile[]> {
   const parsed: ParsedFile[] = [];
   let entries = 0;
   for (const file of files) {
-    const next = await parseFile(file, sheet);
+    const next = await parseFile(file, sheet, mapped);
     entries += next.entries;
     if (entries > MAX_ENTRIES) throw new LimitError(`${file.name}: ${TOO_MANY}`);
     parsed.push(next);
   }
-  return parsed;
+  // Beside a table, a mapping of `Name` is not meant for a list of service definitions.
+  return parsed.some(({ table }) => table) ? parsed : parsed.map((each) => each.asTable ?? each);
 }
 
 /** Starts that resemble a document, but are a complete setting: `keys={"a":1}`, and in `.properties` also `service: web`. */
@@ -106,7 +122,7 @@ function formatOfText(text: string, name: string): Format | LineFormat {
     .trimStart();
   const settings = settingsFormatOfName(name);
   if (settings && SETTING_START[settings].test(start)) return settings;
-  if (/^(\{|\[\s*[{\]])/.test(start)) return 'json';
+  if (/^(\{|\[\s*[{"\]])/.test(start)) return 'json';
   if (/^(services?|keys)\s*(\{|=\s*[{[])/.test(start)) return 'hcl';
   if (/^(---|%YAML |-\s+\{?\w+:|(services?|keys|x-[\w-]+):)/.test(start)) return 'yaml';
   return settings ?? (looksLikeYamlInventory(start) ? 'yaml' : (lineFormatOf(text, name) ?? 'csv'));
@@ -119,7 +135,12 @@ function isIniInventory(text: string, name: string): boolean {
   return isHeadingOrHost && lineFormatOf(text, name) === 'inventory';
 }
 
-async function ofDocuments(text: string, name: string, format: 'json' | 'yaml' | 'hcl'): Promise<ParsedFile> {
+async function ofDocuments(
+  text: string,
+  name: string,
+  format: 'json' | 'yaml' | 'hcl',
+  mapped: readonly string[],
+): Promise<ParsedFile> {
   if (format === 'hcl') return ofEntries(name, entriesOf([parseHclNodes(text)], { name, format }));
   const parse: (text: string, isAnsible?: boolean) => Node[] =
     format === 'yaml' ? (await import('./documents/yaml.ts')).parseYamlNodes : parseJsonNodes;
@@ -127,13 +148,21 @@ async function ofDocuments(text: string, name: string, format: 'json' | 'yaml' |
   const documents = parse(text, isAnsible);
   const rows = yamlInventoryRows(documents);
   if (rows) return ofInventory(name, rows);
-  return ofEntries(name, entriesOf(isAnsible ? parse(text) : documents, { name, format }));
+  const hosts = format === 'json' && tableOfTexts(documents, name);
+  if (hosts) return ofTable(hosts, { headerRow: 0 });
+  const objects = mapped.length > 0 && tableOfObjects(documents, name, mapped);
+  return {
+    ...ofEntries(name, entriesOf(isAnsible ? parse(text) : documents, { name, format })),
+    labels: labelNames(documents),
+    ...(objects && { asTable: ofTable(objects, { headerRow: 1, hasOneHeader: true }) }),
+  };
 }
 
-function ofTable(table: Table): ParsedFile {
-  const entries = divide(table, {}).sections.reduce((sum, { rows }) => sum + rows.length, 0);
+/** @param fixed the options that the format decides */
+function ofTable(table: Table, fixed: TableOptions = {}): ParsedFile {
+  const entries = divide(table, fixed).sections.reduce((sum, { rows }) => sum + rows.length, 0);
   const read = (options: TableOptions): Input => {
-    const input = warnIfEmpty(table.name, readTable(table, options));
+    const input = warnIfEmpty(table.name, readTable(table, { ...options, ...fixed }));
     if (!/\.ini$/i.test(table.file)) return input;
     const warning = `${table.file}: read as a table, so its first line may be a header and a port is not an SSH port; start an Ansible inventory with the line [all], and end a table's name in .csv`;
     return { ...input, warnings: [...input.warnings, warning] };
@@ -160,9 +189,10 @@ function ofInventory(file: string, rows: TableRow[]): ParsedFile {
 function ofEntries(name: string, entries: readonly Entry[]): ParsedFile {
   return {
     entries: entries.length,
-    read({ service = '', port = '' }) {
+    read({ service = '', port = '', ...options }) {
+      const defaults = { ...options, service, port: parsePort(port) };
       const input = emptyInput();
-      for (const entry of entries) entry(input, { service, port: parsePort(port) });
+      for (const entry of entries) entry(input, defaults);
       return warnIfEmpty(name, input);
     },
   };

@@ -131,17 +131,6 @@ export function definitionOfRow(row: Row, base: ServiceDefinition = { Name: '' }
   };
 }
 
-/** Fills the empty cells of these check columns from `base`, as its checks are at the row's address and port. */
-export function withKeptChecks(
-  row: Row,
-  base: ServiceDefinition | undefined,
-  columns: readonly Column[] = [],
-): Row {
-  if (base === undefined || columns.length === 0) return row;
-  const kept = rowOf(withMovedChecks(base, { Address: row.address, Port: parsePort(row.port) }));
-  return { ...row, ...Object.fromEntries(columns.map((column) => [column, row[column] || kept[column]])) };
-}
-
 /** Existing checks keep their IDs, on which their status, TTL updates and sessions depend. */
 function checksOfRow(row: Row, base: ServiceDefinition): CheckDefinition[] {
   const checks: CheckDefinition[] = identifiedChecks(base);

@@ -11,7 +11,7 @@ export interface Choices {
 
 /** A mapping lasts while its column has the same title. An excluded row is recognized by its cells, or else its place. */
 export function optionsFor(table: Table, choices: Choices | undefined): TableOptions {
-  if (choices === undefined) return { otherColumns: 'guess', keepsChecks: true };
+  if (choices === undefined) return { otherColumns: 'guess' };
   const { options, table: before } = choices;
   if (before === table) return options;
   const rowAt = ({ rows }: Table, number: string) => rows.find((row) => row.number === Number(number));

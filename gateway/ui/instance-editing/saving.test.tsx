@@ -302,14 +302,16 @@ describe('the import', () => {
     expect(targets(await page.written())).toEqual(targets(WEB).map((each) => each.replace(':80', ':81')));
   });
 
-  test('removes checks only for an empty cell or on request, and warns of it', async () => {
+  test('removes checks only for an empty cell, and warns of it', async () => {
     const page = await show(<ImportPage />, [instanceOf(WEB)]);
     await preview(page, 'name;id;address;port;check.tcp\nweb;web;10.0.0.1;80;');
     await page.shows('health checks will be removed from web');
-    page.find('[name=keepsChecks]').checked = false;
-    await page.change('[name=keepsChecks]');
     await page.press('Apply 1 change');
-    expect(targets(await page.written())).toEqual(['10.0.0.1:80/web']);
+    expect(targets(await page.written())).toEqual([
+      'http://10.0.0.1:80/live',
+      'http://10.0.0.1:80/ready',
+      '10.0.0.1:80/web',
+    ]);
   });
 
   test("withdraws its preview when the token's permissions change", async () => {

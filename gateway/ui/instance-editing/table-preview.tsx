@@ -30,7 +30,7 @@ export function TablePreview({ table, layout, ...props }: OptionsProps & { table
       change={(value) => change({ ...options, [name]: value })}
     />
   );
-  const checkbox = (name: 'allowsAgentAddress' | 'allowsCredentials' | 'keepsChecks', label: string) => (
+  const checkbox = (name: 'allowsAgentAddress' | 'allowsCredentials', label: string) => (
     <label>
       <input
         type="checkbox"
@@ -80,7 +80,6 @@ export function TablePreview({ table, layout, ...props }: OptionsProps & { table
         )}
       </div>
       <div class="actions">
-        {checkbox('keepsChecks', 'Keep registered checks that have no column')}
         {checkbox('allowsAgentAddress', "Give rows without an address their agent's address")}
         {sections.some(({ columns }) => columns.some(({ isCredential }) => isCredential)) &&
           checkbox('allowsCredentials', 'Allow storing credentials')}

@@ -1,7 +1,7 @@
 /** Finds the services, keys and `file_sd` targets in parsed YAML, JSON or HCL documents. */
 
 import { quoted } from '../../instances/passwords.ts';
-import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
+import { LimitError, MAX_ENTRIES, NETBOX_REMEDY, TOO_MANY } from '../input.ts';
 import { type DocumentFile, type Entry, problemAt } from './entry.ts';
 import { isTargetGroup, targetEntries } from './file-sd.ts';
 import { exportedKeyEntry, keyEntries } from './keys.ts';
@@ -76,6 +76,7 @@ function isCatalogRegistration(body: Node): boolean {
 
 function sectionRemedy(name: string): string {
   if (/^checks?$/.test(name)) return 'move each check into the "checks" of its service';
+  if (/^(count|next|previous|results)$/.test(name)) return `this is a page of a REST API; ${NETBOX_REMEDY}`;
   if (/^(targets|labels)$/.test(name))
     return 'a file_sd file is a list of groups, so start it with "- " or "["';
   return 'use "services" or "keys", or start the name with "x-" to have it ignored';

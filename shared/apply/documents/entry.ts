@@ -1,6 +1,7 @@
 /** A service, key or mistake that has been found in a document but not decoded yet. */
 
 import type { InputBuilder } from '../input.ts';
+import type { TableOptions } from '../tables/options.ts';
 import type { Node } from './node.ts';
 
 export interface DocumentFile {
@@ -8,7 +9,7 @@ export interface DocumentFile {
   readonly format: 'json' | 'yaml' | 'hcl';
 }
 
-export interface EntryDefaults {
+export interface EntryDefaults extends Pick<TableOptions, 'allowsCredentials' | 'check' | 'columns'> {
   /** Names targets that have no `job` label; '' uses the file's name. */
   readonly service: string;
   /** For services and targets without a port; 0 for none. */

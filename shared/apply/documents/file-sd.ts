@@ -6,10 +6,12 @@ import { quoted } from '../../instances/passwords.ts';
 import { ADDRESS_LABEL, storedLabels, targetText } from '../../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import { NEEDS_SERVICE, nameOfFile } from '../input.ts';
-import { idPart } from '../row.ts';
+import { COLUMNS, cellProblem, idPart, parsePort } from '../row.ts';
 import { targetId } from '../scrape-target.ts';
 import { withoutPrefixLength } from '../tables/content.ts';
-import { type DocumentFile, type Entry, locationOf, problemAt } from './entry.ts';
+import { withAddedChecks } from '../tables/read-row.ts';
+import { type DocumentFile, type Entry, type EntryDefaults, locationOf, problemAt } from './entry.ts';
+import { type MappedLabels, mappedLabels } from './mapped-labels.ts';
 import { fieldOf, isCollection, type Node } from './node.ts';
 
 /** Never resolves (RFC 6761). An instance without an address would get its agent's. */
@@ -33,30 +35,55 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
   for (const [node, message] of mistakes) yield problemAt(file, node, label, message);
   if (mistakes.length > 0) return;
   const kept = (labels?.items ?? []).filter(isEffective).map(({ name, text }) => [name, text] as const);
-  const job = kept.find(([name]) => name === 'job')?.[1];
   const reported = new Set<string>();
   for (const [at, target] of (targets?.items ?? []).entries())
-    yield ({ services, problems, warnings }, { service, port }) => {
+    yield ({ services, problems, unreadable, warnings }, defaults) => {
       const location = locationOf(file, target, `${label}, target ${at + 1}`);
-      if (target.text === '') return warnings.push(`${location}: skipped, because it is empty`);
-      const jobName = job || service || nameOfFile(file.name);
-      if (jobName === '') return problems.push(`${location}: ${NEEDS_SERVICE}`);
-      const instance = instanceOf(target.text, jobName);
-      const isPlain =
-        targetText(instance.Address, instance.Port) === target.text ||
-        // Without `-port`, an exporter may probe the target as it is written.
-        (port > 0 && withoutPrefixLength(target.text) === instance.Address);
-      const { inexact, ...stored } = storedLabels(kept, isPlain ? undefined : target.text);
+      const mapped = mappedLabels(kept, defaults);
+      const text = target.text || mapped.cells.address;
+      if (!text) return warnings.push(`${location}: skipped, because it is empty`);
+      const job =
+        mapped.cells.name ??
+        (mapped.labels.find(([name, value]) => name === 'job' && value.trim())?.[1] ||
+          defaults.service ||
+          nameOfFile(file.name));
+      const { inexact, ...instance } = instanceOf(text, job, mapped, defaults.port);
+      const definition =
+        job === ''
+          ? NEEDS_SERVICE
+          : (mappingProblem(text, mapped, defaults) ??
+            withAddedChecks(instance, defaults.check, mapped.cells));
+      if (typeof definition === 'string') {
+        unreadable.push(job === '' ? {} : { id: instance.ID, address: instance.Address });
+        return problems.push(`${location}: ${definition}`);
+      }
       const names = inexact.filter((name) => !reported.has(name));
       for (const name of names) reported.add(name);
       if (names.length > 0) warnings.push(`${location}: ${inexactWarning(names)}`);
       if (instance.Address === NO_HOST)
-        warnings.push(
-          `${location}: ${quoted(target.text)} has no valid address, so only Prometheus can use it`,
-        );
-      const Port = instance.Port || (isPlain ? port : 0);
-      return services.push({ location, definition: { ...instance, Port, ...stored }, isTarget: true });
+        warnings.push(`${location}: ${quoted(text)} has no valid address, so only Prometheus can use it`);
+      return services.push({ location, definition, isTarget: true });
     };
+}
+
+/** The names of the labels of the groups in these documents. */
+export function labelNames(documents: readonly Node[]): Set<string> {
+  const labels = documents.flatMap(({ items }) =>
+    items.flatMap((group) => fieldOf(group, 'labels')?.items ?? []),
+  );
+  return new Set(labels.map(({ name }) => name));
+}
+
+/** A target does not stand in for a missing address, because the mapping says that it cannot be reached by its name. */
+function mappingProblem(
+  target: string,
+  { cells }: MappedLabels,
+  { columns = {} }: EntryDefaults,
+): string | undefined {
+  const [label] = Object.entries(columns).find(([, field]) => field === 'address') ?? [];
+  if (label !== undefined && cells.address === undefined)
+    return `${quoted(target)} has no value for its address in the label ${quoted(label)}`;
+  return COLUMNS.map((column) => cells[column] && cellProblem(column, cells[column])).find(Boolean);
 }
 
 function* groupMistakes(group: Node, targets?: Node, labels?: Node): Generator<[Node, string]> {
@@ -92,10 +119,31 @@ function inexactWarning(names: readonly string[]): string {
   return `Meta cannot hold ${list} exactly, so consul_sd_configs would differ from the file; use http_sd_configs with /v1/prometheus/sd?meta-labels`;
 }
 
-function instanceOf(target: string, job: string): ServiceDefinition & { Address: string; Port: number } {
+/** The ID derives from the target as it is written, so it survives a change of a mapped address. */
+function instanceOf(
+  target: string,
+  job: string,
+  { labels, cells, tags }: MappedLabels,
+  defaultPort: number,
+): ServiceDefinition & { inexact: string[] } {
   const { host, port } = endpointOf(target);
-  const Address = isHost(host) && !['0.0.0.0', '::'].includes(host) ? host : NO_HOST;
-  return { ID: targetId(job, target), Name: serviceName(job), Address, Port: port <= MAX_PORT ? port : 0 };
+  const ownAddress = isHost(host) && !['0.0.0.0', '::'].includes(host) ? host : NO_HOST;
+  const ownPort = port <= MAX_PORT ? port : 0;
+  const fallbackPort = parsePort(cells.port ?? '') || defaultPort;
+  const isPlain =
+    targetText(ownAddress, ownPort) === target ||
+    (cells.address !== undefined && !target.includes('://')) ||
+    // Without a port, an exporter may probe the target as it is written.
+    (fallbackPort > 0 && withoutPrefixLength(target) === ownAddress);
+  const { Tags, ...stored } = storedLabels(labels, isPlain ? undefined : target);
+  return {
+    ID: cells.id ?? targetId(job, target),
+    Name: serviceName(job.trim()),
+    Address: cells.address ?? ownAddress,
+    Port: parsePort(cells.port ?? '') || ownPort || (isPlain ? defaultPort : 0),
+    Tags: [...tags, ...Tags],
+    ...stored,
+  };
 }
 
 function endpointOf(target: string): { host: string; port: number } {

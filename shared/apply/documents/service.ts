@@ -7,6 +7,7 @@ import { quoted } from '../../instances/passwords.ts';
 import { ServiceDefinition } from '../../model/definitions.ts';
 import { fromTree, keyOf } from '../../model/read-tree.ts';
 import { isList, isMap, isStruct, type Schema, type StructSchema } from '../../model/schema.ts';
+import { withAddedChecks } from '../tables/read-row.ts';
 import { type DocumentFile, type Entry, locationOf } from './entry.ts';
 import { isCollection, type Node, repeatedName } from './node.ts';
 
@@ -23,7 +24,7 @@ interface Field {
 const NANOSECOND_STEP = 10_000_000;
 
 export function serviceEntry(node: Node, label: string, file: DocumentFile): Entry {
-  return ({ services, problems }, { port }) => {
+  return ({ services, problems }, { port, check }) => {
     const count = problems.length;
     const report: Report = (at, message) => {
       problems.push(`${locationOf(file, at, label)}: ${message}`);
@@ -36,7 +37,8 @@ export function serviceEntry(node: Node, label: string, file: DocumentFile): Ent
     try {
       const given = fromTree<ServiceDefinition>(ServiceDefinition, tree);
       const hasEndpoint = given.Port || given.Ports?.length || given.SocketPath;
-      const definition = hasEndpoint || port === 0 ? given : { ...given, Port: port };
+      const definition = withAddedChecks(hasEndpoint || port === 0 ? given : { ...given, Port: port }, check);
+      if (typeof definition === 'string') return report(node, definition);
       return services.push({ location: locationOf(file, node, label), definition });
     } catch (error) {
       return report(node, messageOf(error));

@@ -1,7 +1,6 @@
 /** Recognizes files of `[section]` and `name=value` lines, which must not be read as tables. */
 
 import { isSection, looksLikeAddress, looksLikeUrl } from '../tables/content.ts';
-import { looksLikeYamlInventory } from './yaml-inventory.ts';
 
 /** `settings` is `env` or `properties`, but nothing says which. `ini` has settings in sections. */
 export type LineFormat = 'inventory' | 'ini' | 'env' | 'properties' | 'settings';
@@ -39,27 +38,6 @@ export function lineFormatOf(text: string, fileName: string): LineFormat | undef
     ([, host = '', variable]) => variable && (/\.ini$/i.test(fileName) || !looksLikeAddress(host)),
   );
   return hasVariables && hosts.length === entries.length ? 'inventory' : undefined;
-}
-
-/**
- * Whether settings or inventory lines have nothing that an error text such as `error=denied` or `Unauthorized code=401` lacks.
- *
- * @param knownHosts in lower case
- */
-export function mayBeStatusText(text: string, fileName: string, knownHosts: ReadonlySet<string>): boolean {
-  const isNamed = settingsFormatOfName(fileName) !== undefined;
-  if (!isNamed && (looksLikeYamlInventory(text) || lineFormatOf(text, fileName) === undefined)) return false;
-  const lines = firstLines(text).filter((line) => line !== '');
-  // An error text is usually one line, and may well end in the caller's address.
-  const isList = lines.length > 1;
-  const isEvidence = (line: string): boolean => {
-    const [first = '', ...rest] = line.toLowerCase().split(/[\s=]+/);
-    if (COMMENT.test(line) || isSection(line) || hasAnsibleSyntax(line)) return true;
-    if (isNamed && ASSIGNMENT.test(line)) return true;
-    if (isList && looksLikeAddress(rest.at(-1) ?? '')) return true;
-    return /^export$|\w[.:]\w/.test(first) || knownHosts.has(first);
-  };
-  return text.trim() !== '' && !lines.some(isEvidence);
 }
 
 function firstLines(text: string): string[] {

@@ -40,16 +40,17 @@ export function readInventory(lines: Table, options: TableOptions): Input {
   )) {
     const location = `${file}, line ${line}`;
     const address = withoutPrefixLength(written);
+    // The ID has the inventory name, because several hosts may share an address.
+    const named = { ...EMPTY_ROW, name: service, address: name, port };
     if (name.includes('=') || !isHost(address)) {
       const subject = written === name || name.includes('=') ? 'the first word' : 'its ansible_host';
       const problem = isNetwork(address)
         ? NETWORK_PROBLEM
         : `is not ${EXPECTED_ADDRESS}; templates are not evaluated`;
       input.problems.push(`${location}: ${subject} ${problem}`);
+      input.unreadable.push({ id: rowId(named) });
       continue;
     }
-    // The ID has the inventory name, because several hosts may share an address.
-    const named = { ...EMPTY_ROW, name: service, address: name, port };
     // A list of `host:port` under headings keeps the ports that it is registered with.
     const kept = [...sshPorts.keys()].filter((each) => registered?.owned({ ...named, port: each }));
     const ports = kept.length > 0 ? kept : [port];

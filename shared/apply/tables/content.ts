@@ -3,6 +3,7 @@
 import { parseIp } from '../../formats/ip.ts';
 import { halfWidth, hostAndPort, isHost, isIp } from '../../instances/address.ts';
 import { hidePasswords, isCredentialName } from '../../instances/passwords.ts';
+import { YES_OR_NO } from '../credentials.ts';
 import { parsePort } from '../row.ts';
 import { firstCell, type TableRow } from './cells.ts';
 import { fieldOfTitle } from './headers.ts';
@@ -17,7 +18,6 @@ const LOGIN = /^(root|admin|administrator)\s*[/:]\s*\S+$/i;
 /** Letters, digits and a symbol that names, versions and mail addresses lack. */
 const GENERATED = /^(?=.*[a-z])(?=.*\d)(?=.*[!$#%^&*])[^\s/]{8,64}$/i;
 const USER = /^(root|admin|administrator|ec2-user)$/i;
-const YES_OR_NO = /^(y|n|yes|no|true|false|on|off|是|否)$/i;
 
 /** Whether more than half of a column's first cells pass the test. */
 export function mostly(cells: readonly string[], test: (cell: string) => boolean): boolean {

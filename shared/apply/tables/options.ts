@@ -21,8 +21,6 @@ export interface TableOptions {
   readonly skippedRows?: readonly string[];
   /** A check of each row's own address and port. */
   readonly check?: RowCheck | undefined;
-  /** Registered checks stay as they are unless the table has a column for them. By default they are removed. */
-  readonly keepsChecks?: boolean;
   readonly allowsAgentAddress?: boolean;
   readonly allowsCredentials?: boolean;
   /** Rows keep the layout and the values with which they are registered. */

@@ -4,7 +4,8 @@ import { shellWord } from '../../formats/shell-word.ts';
 import { halfWidth, hostAndPort } from '../../instances/address.ts';
 import { hidePasswords, quoted } from '../../instances/passwords.ts';
 import { PROBE_TARGET_KEY, targetText } from '../../instances/prometheus-target.ts';
-import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
+import type { ServiceDefinition } from '../../model/definitions.ts';
+import { COLUMNS, definitionOfRow, EMPTY_ROW, parsePort, type Row, rowOf } from '../row.ts';
 import { cellText, FORMULA_ERROR, firstCell, type TableRow, uncalculatedCell } from './cells.ts';
 import {
   isNetwork,
@@ -89,6 +90,22 @@ function rowOfCells(source: TableRow, columns: readonly ColumnLayout[], options:
 function hostAndPortOfUrl(url: string): { host: string; port: string } {
   const { hostname, port, protocol } = new URL(url);
   return { host: hostAndPort(hostname).host, port: port || (protocol === 'https:' ? '443' : '80') };
+}
+
+/** Adds the checks of the cells and of `check` to a definition. @returns it, or the problem */
+export function withAddedChecks(
+  definition: ServiceDefinition,
+  check: RowCheck | undefined,
+  cells: Partial<Omit<Row, 'meta'>> = {},
+): ServiceDefinition | string {
+  const own = Object.entries(cells).filter(([column]) => column.startsWith('check.'));
+  if (check === undefined && own.length === 0) return definition;
+  const plain = { ...rowOf(definition), ...Object.fromEntries(own) };
+  const url = plain.meta[PROBE_TARGET_KEY] ?? '';
+  const row = check ? withCheck(plain, check, looksLikeUrl(url) ? url : '') : plain;
+  if (typeof row === 'string') return row.replace(/^.*?: /, '');
+  const { Check: _, ...rest } = definition;
+  return { ...rest, Checks: definitionOfRow(row, definition).Checks ?? [] };
 }
 
 /** A row's own check of the same type takes precedence. @param url the address cell, if it is a URL */

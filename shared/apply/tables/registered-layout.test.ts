@@ -58,12 +58,12 @@ test('a new row that looks like a header does not change the columns of the regi
   expect(read(text, registered).ids).toEqual(['web-web1', 'host-service', 'db-db1']);
 });
 
-test('a column takes new credentials only if the owner already stores some in it', () => {
+test('a column needs no option for the credentials that are stored already', () => {
   const [plain, secret] = ['IP,Notes\n10.0.0.1,old', 'IP,Notes\n10.0.0.1,password: a'];
   const next = `${secret}\n10.0.0.2,password: b`;
   const allowed = { allowsCredentials: true };
-  expect(read(next, after(secret, allowed)).problems).toEqual([]);
+  expect(read(secret, after(secret, allowed)).problems).toEqual([]);
   expect(read(secret, after(secret, allowed, 'b')).problems).toEqual([]);
-  for (const registered of [after(plain), after(secret, allowed, 'b')])
+  for (const registered of [after(plain), after(secret, allowed), after(secret, allowed, 'b')])
     expect(read(next, registered).problems[0]).toContain('looks like a credential');
 });

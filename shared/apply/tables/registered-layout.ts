@@ -7,7 +7,6 @@ import type { ServiceDefinition } from '../../model/definitions.ts';
 import type { Registered } from '../registered.ts';
 import { parseTags, type Row, rowOf } from '../row.ts';
 import type { Table } from './cells.ts';
-import { holdsCredentials } from './content.ts';
 import { fieldOfTitle, META } from './headers.ts';
 import { addressCandidates, type ColumnLayout, type Layout, layoutOf, type SectionLayout } from './layout.ts';
 import type { TableOptions } from './options.ts';
@@ -115,7 +114,7 @@ function matchedInstances(table: Table, reading: Reading): Set<ServiceDefinition
   );
 }
 
-/** A credential column needs no option if it discloses nothing new, or if the owner already stores credentials in it. */
+/** A credential column needs no option if it discloses nothing new. */
 function withStoredCredentials(
   section: SectionLayout,
   options: TableOptions,
@@ -126,7 +125,7 @@ function withStoredCredentials(
   const read = rows
     .map((source) => readRow(source, columns, options))
     .filter((row) => typeof row !== 'string');
-  const isStored = ({ field, title, number }: ColumnLayout): boolean => {
+  const isStored = ({ field }: ColumnLayout): boolean => {
     const cellOf = ({ tags, meta }: Row): string =>
       (field === 'tags' ? parseTags(tags).join(', ') : String(meta[field.slice(META.length)] ?? '')).replace(
         /\r\n?/g,
@@ -135,10 +134,7 @@ function withStoredCredentials(
     const storedIn = (instance: ServiceDefinition | undefined): string =>
       instance ? cellOf(rowOf(instance)) : '';
     const filled = read.filter(cellOf);
-    if (filled.length > 0 && filled.every((row) => cellOf(row) === storedIn(registered.find(row))))
-      return true;
-    const stored = read.map((row) => storedIn(registered.owned(row))).filter(Boolean);
-    return holdsCredentials(title, stored, columns[number - 2]?.cells ?? []);
+    return filled.length > 0 && filled.every((row) => cellOf(row) === storedIn(registered.find(row)));
   };
   return {
     ...section,

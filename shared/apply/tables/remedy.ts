@@ -3,6 +3,7 @@
 import { shellWord } from '../../formats/shell-word.ts';
 import { isHost } from '../../instances/address.ts';
 import { quoted } from '../../instances/passwords.ts';
+import { CREDENTIAL_PROBLEM } from '../credentials.ts';
 import { nameOfFile } from '../input.ts';
 import { firstCell, type Table, uncalculatedCell } from './cells.ts';
 import { isTotal, looksLikeAddress, looksLikeHost, looksLikeUrl, mostly } from './content.ts';
@@ -39,8 +40,7 @@ export function layoutProblems(context: SectionContext): string[] {
     const first = columns.find((each) => each.field === field) ?? column;
     const formula = column.basis !== 'user' && field !== IGNORE && uncalculatedCell(title);
     if (formula) return `${start} ${formula}`;
-    if (isRefusedCredential(column, options))
-      return `${start} ${nameOf(column)} looks like a credential, which everyone who can read the service would see; to store it anyway, add -allow-credentials`;
+    if (isRefusedCredential(column, options)) return `${start} ${nameOf(column)} ${CREDENTIAL_PROBLEM}`;
     if (field !== '')
       return field !== IGNORE && first !== column
         ? `${start} duplicate column; column ${first.number} is also ${field}`

@@ -13,7 +13,7 @@ function read(text: string, options = {}, registered = []) {
     Version: 1,
     Definition,
   }));
-  const plan = planServices(input.services, instances, { owner: '' });
+  const plan = planServices(input.services, instances, { ...options, owner: '' });
   const problems = [...input.problems, ...plan.problems];
   return {
     ...input,
@@ -168,7 +168,7 @@ test.each([
   ['IP,Ports\n10.0.0.1,80', undefined, 'x-10.0.0.1-80', '"Ports" is the port'],
   ['IP,SSH端口\n10.0.0.1,22', undefined, 'x-10.0.0.1-22', '"SSH端口" is the port'],
   ['IP,SSH Port\n10.0.0.1,22', 'meta', 'x-10.0.0.1', 'looks like a port, but the instances get none'],
-  ['Service,Port,Rack\nx,80,rack01', 'meta', 'x-80', "no address, so the agent's is used"],
+  ['Service,Port,Rack\nx,80,rack01', 'meta', 'x-80', "no address, so a new instance gets its agent's"],
 ])('reads %j and says what it guessed', (text, otherColumns, id, warning) => {
   const result = read(text, { service: 'x', otherColumns });
   expect(result).toMatchObject({ problems: [], ids: [id] });
@@ -265,9 +265,13 @@ test.each([
   const { row } = stored.services.at(-1);
   expect(JSON.stringify(row.meta)).toContain('example-pw');
   const registered = [{ ID: stored.ids.at(-1), Name: 'x', Address: row.address, Meta: row.meta }];
-  const removed = read(text, { ...options, columns: { [key]: 'ignore' } }, registered);
-  expect(removed.details).toContain('(hidden)');
-  expect(stored.details + removed.details).not.toContain('example-pw');
+  const changed = read(
+    text.replace('example-pw', 'example-pw2'),
+    { ...options, allowsCredentials: true },
+    registered,
+  );
+  expect(changed.details).toContain('(hidden)');
+  expect(stored.details + changed.details).not.toContain('example-pw');
   const preview = read(text, { service: 'x', otherColumns: 'guess' });
   expect(preview.problems.length > 0 || !JSON.stringify(preview.services).includes('example-pw')).toBe(true);
 });

@@ -4,7 +4,7 @@
  */
 
 import { emptyInput, FLAGS_HINT, type Input, type InputBuilder } from '../input.ts';
-import { COLUMNS, type Row } from '../row.ts';
+import type { Row } from '../row.ts';
 import { cellText, type Table, type TableRow } from './cells.ts';
 import { looksLikeHost, looksLikePort, looksLikeUrl } from './content.ts';
 import { flagsForHeader, headerAdvice } from './header-advice.ts';
@@ -46,7 +46,7 @@ export function readTable(table: Table, given: TableOptions): Input {
   );
   if (commented.length > 0)
     input.warnings.push(
-      `${table.name}, ${rowsText(commented)}: skipped as a comment, but looks like an instance, which pruning would remove; put a first cell that starts with # in double quotes to read it; to confirm the comment, add -skip-row NUMBER`,
+      `${table.name}, ${rowsText(commented)}: skipped as a comment, but looks like an instance, which pruning would remove; put a first cell that starts with # in double quotes to read it; to confirm the comment, add -skip-row TEXT`,
     );
   const flags = contexts.flatMap((context) => {
     const problems = layoutProblems(context);
@@ -81,9 +81,9 @@ function readSection(context: SectionContext, input: InputBuilder): void {
   const secretKeys = columns
     .filter(({ isCredential }) => isCredential)
     .map(({ field, metaField }) => (field.startsWith(META) ? field : metaField).slice(META.length));
-  const keptColumns = COLUMNS.filter(
-    (column) => options.keepsChecks && column.startsWith('check.') && !has(columns, column),
-  );
+  const fields = new Set(columns.map(({ field }) => field));
+  if (options.allowsAgentAddress) fields.add('address');
+  const idAt = columns.findIndex(({ field }) => field === 'id');
   const metaFlags = Object.fromEntries(
     columns
       .filter(({ basis }) => basis !== 'user')
@@ -93,10 +93,12 @@ function readSection(context: SectionContext, input: InputBuilder): void {
   for (const each of section.rows) {
     const location = `${table.name}, row ${each.number}`;
     const row = each.problem === undefined ? readRow(each, columns, options) : `: ${each.problem}`;
-    if (typeof row === 'string') input.problems.push(location + row);
-    else {
+    if (typeof row === 'string') {
+      input.problems.push(location + row);
+      input.unreadable.push({ id: each.problem === undefined ? cellText(each.cells[idAt]) : undefined });
+    } else {
       read.set(each, row);
-      input.services.push({ location, row, needsAddress, secretKeys, keptColumns, metaFlags });
+      input.services.push({ location, row, needsAddress, secretKeys, fields, metaFlags });
     }
   }
   const warn = (message: string, test: (row: Row, source: TableRow) => unknown): void => {
@@ -107,7 +109,7 @@ function readSection(context: SectionContext, input: InputBuilder): void {
   warn('hidden or filtered out, but read like the others', (_, { isHidden }) => isHidden);
   if (columns.find(({ field }) => field === 'address')?.cells.some(looksLikeHost))
     warn(
-      'a word among addresses is read as a host name; if it is a title or a note, add -skip-row NUMBER',
+      'a word among addresses is read as a host name; if it is a title or a note, add -skip-row TEXT',
       ({ address }) => /^\P{Ll}/u.test(address) && !looksLikeHost(address),
     );
   warn('the name contains a line break, a tab or another control character', ({ name }) =>
@@ -116,7 +118,7 @@ function readSection(context: SectionContext, input: InputBuilder): void {
   warn('no port', ({ address, port }) => address !== '' && port === '');
   if (!needsAddress && !options.allowsAgentAddress)
     warn(
-      "no address, so the agent's is used; to confirm it, add -allow-agent-address",
+      "no address, so a new instance gets its agent's; to confirm it, add -allow-agent-address",
       ({ address }) => !address,
     );
 }

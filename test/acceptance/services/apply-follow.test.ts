@@ -17,6 +17,7 @@ import { CURRENT } from '../../../launch/member.ts';
 import { startProcess } from '../../../launch/process.ts';
 import { startFakeAgent } from '../../../node/cli/testing/fake-agent.ts';
 import { NETBOX_TOKEN, startFakeNetbox } from '../../../node/cli/testing/fake-netbox.ts';
+import { envVariables } from '../../../shared/formats/env-file.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import { selfSigned } from '../../../shared/testing/self-signed.ts';
@@ -68,7 +69,7 @@ function start(args, env) {
 async function startDocumented(command, url, env) {
   const [port] = await freePorts(1);
   const local = command
-    .replace(/https:\S+/, url)
+    .replace(/https:[^\s?]+/, url)
     .replace(' :8080', ` 127.0.0.1:${port}`)
     .replace('-every 5m', '-every 1s');
   const isReady = async () => (await fetch(`http://127.0.0.1:${port}/ready`)).ok;
@@ -90,20 +91,32 @@ test.runIf(TIER === 'all' && hasTool('systemd-analyze'))('systemd accepts the un
 });
 
 test.runIf(prometheusProgram)(
-  "with the unit, Prometheus scrapes exactly NetBox's devices, and sees NetBox fail",
+  "with the unit, Prometheus scrapes exactly NetBox's active devices, and sees NetBox fail",
   async () => {
     const metrics = { 'GET /metrics': { headers: { 'Content-Type': 'text/plain' }, body: 'load 1\n' } };
     const exporters = await Promise.all(Array.from({ length: 11 }, () => closing(startFakeAgent(metrics))));
     const addresses = exporters.map(({ address }) => address);
-    const netbox = await closing(startFakeNetbox(addresses.slice(0, 10)));
-    file('headers', `${/`(Authorization: .*?)SECRET`/.exec(PAGE)[1]}${NETBOX_TOKEN}\n`);
-    file('token', `${token}\n`);
+    // The first device has the default port, and the others one from a config context.
+    const devices = addresses.map((address, n) => ({
+      name: `device${n}.invalid${n === 0 ? '' : `:${address.split(':')[1]}`}`,
+      ip: '127.0.0.1',
+      password: 'example-pw',
+      ...(n === 9 && { exporter: 'postgres-exporter' }),
+    }));
+    const others = [{ ...devices[10], status: 'planned' }, { name: 'patch-panel' }];
+    const netbox = await closing(startFakeNetbox([...devices.slice(0, 10), ...others]));
+    const variables = envVariables(
+      blockOf('properties').replace('REGISTRY_TOKEN', token).replace('NETBOX_TOKEN', NETBOX_TOKEN),
+      'env',
+    );
     const command = /^ExecStart=\S+ (.*?[^\\])$/ms
       .exec(blockOf('ini'))[1]
       .replaceAll('\\\n', '')
-      .replace(/\$\{CREDENTIALS_DIRECTORY}/g, cluster.folder)
       .replace('9100', addresses[0].split(':')[1]);
-    const apply = await startDocumented(command, netbox.url, { CONSUL_HTTP_ADDR: cluster.firstGateway.url });
+    const apply = await startDocumented(command, netbox.url, {
+      ...variables,
+      CONSUL_HTTP_ADDR: cluster.firstGateway.url,
+    });
     const [port] = await freePorts(1);
     const discovery = {
       url: `${cluster.firstGateway.url}/v1/prometheus/sd?tag=metrics&meta-labels`,
@@ -144,6 +157,12 @@ test.runIf(prometheusProgram)(
       apply.output(),
       await cluster.call(cluster.firstGateway, 'catalog/service/node-exporter'),
     ];
+    const health = async () =>
+      (await cluster.call(cluster.firstGateway, 'health/service/postgres-exporter')).flatMap(({ Checks }) =>
+        Checks.filter(({ ServiceID }) => ServiceID).map(({ Status }) => Status),
+      );
+    await eventuallyHolds(async () => expect(await health()).toEqual(['passing']));
+    expect(JSON.stringify(await state())).not.toContain('example-pw');
     await eventually(apply.isReady);
     const [before, passes] = [await state(), netbox.requests.length];
     await eventually(() => netbox.requests.length >= passes + 2);
@@ -153,8 +172,10 @@ test.runIf(prometheusProgram)(
     netbox.isDown = true;
     await eventually(isAlerting);
     await expectScraped(addresses.slice(0, 10));
-    Object.assign(netbox, { isDown: false, names: addresses.slice(1) });
+    Object.assign(netbox, { isDown: false, names: devices.slice(1) });
     await expectScraped(addresses.slice(1));
+    await exporters[9].close();
+    await eventuallyHolds(async () => expect(await health()).toEqual(['critical']));
     await eventually(async () => !(await isAlerting()));
 
     apply.kill('SIGTERM');

@@ -185,8 +185,6 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     await shows('Applied 1 of 1');
     await preview();
     await expectUsable('Apply 0 changes');
-    await page.click('[name=keepsChecks]');
-    await expectUsable('health checks will be removed from sheet');
     await page.press('Cancel');
     await call(`agent/service/deregister/sheet-127.0.0.1-${cluster.firstGateway.port}`, '');
   });

@@ -36,6 +36,8 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   [`consul_server_foreign_servers${agent}`]: '0x60',
   // A syncer restarts.
   [`consul_kubernetes_unconfirmed${agent}`]: '0x20 9 0x38',
+  // Someone corrects a row after ten minutes.
+  'proconsul_apply_skipped_rows{job="proconsul-apply",instance="a1"}': '0x20 1x10',
   // An inventory is down for ten minutes.
   'proconsul_apply_ready{job="proconsul-apply",instance="a1"}': '1x20 0x10',
   [`consul_raft_disk_full${agent}`]: '0x60',
@@ -83,6 +85,10 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
       'proconsul_apply_ready{job="proconsul-apply",instance="a1"}': '1x10 0x10 stale',
       'up{job="proconsul-apply",instance="a1"}': '1x21 0x10',
     },
+    'job="proconsul-apply",instance="a1"',
+  ],
+  ProconsulApplySkipsRows: [
+    { 'proconsul_apply_skipped_rows{job="proconsul-apply",instance="a1"}': '2x60' },
     'job="proconsul-apply",instance="a1"',
   ],
   ProconsulLeaderChanges: [{ [`consul_raft_failovers${agent}`]: '0x17 1x4 2x4 3x30' }, ''],

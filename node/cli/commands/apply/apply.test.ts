@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { consumerList } from '../../../../shared/testing/consumer-list.ts';
 import { startFakeAgent } from '../../testing/fake-agent.ts';
+import { runApply } from '../../testing/run-apply.ts';
 import { runCli } from '../../testing/run-cli.ts';
 
 const CATALOG = 'GET /v1/internal/proconsul/definitions';
@@ -122,6 +123,12 @@ test.each([
   ]);
 });
 
+test('after a 403, asks for another token instead of a repetition', async () => {
+  const routes = { 'PUT /v1/agent/service/register': { status: 403, body: 'Permission denied' } };
+  const { err } = await runApply('name,address\ndb,10.0.0.1', '-yes', { routes });
+  expect([err.includes('Use a token that may write'), err.includes('Repeat')]).toEqual([true, false]);
+});
+
 test('the plan warns about pruning most keys', async () => {
   const entry = (Key: string, value: string) => ({
     Key,
@@ -180,6 +187,7 @@ test.each([
     '-check',
     '-prefix=app',
     '-service=x',
+    ...(content.includes('meta:') ? ['-allow-credentials'] : []),
   ]);
   expect(out + err).toContain(expected);
   expect(out + err).not.toContain('example-pw');

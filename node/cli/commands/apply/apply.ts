@@ -9,7 +9,7 @@ import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
 import { clientCommand } from '../../client-command.ts';
 import type { Outcome } from '../../command.ts';
-import { confirm, line, startProgress, warn } from '../../plan-prompt.ts';
+import { confirm, line, problemLines, startProgress, warn } from '../../plan-prompt.ts';
 import { execute, stepText } from './execute.ts';
 import { APPLY_FLAGS, type ApplyFlags, checkedFlags } from './flags.ts';
 import { follow } from './follow.ts';
@@ -55,7 +55,7 @@ async function applyOnce(flags: ApplyFlags, client: ApiClient, io: CliIo): Promi
     if (error instanceof InputError) warn(io, error.warnings);
     throw error;
   });
-  const { excess, instances, keys, plan, services } = prepared;
+  const { excess, instances, keys, plan, services, unreadable } = prepared;
   const steps = plan.steps.flatMap((step) => [
     stepText(step),
     ...(step.diff ?? []).map((each) => `    ${each}`),
@@ -64,6 +64,7 @@ async function applyOnce(flags: ApplyFlags, client: ApiClient, io: CliIo): Promi
   const missing = prune ? '' : missingLine({ instance: services.missing.length, key: keys.missing }, owner);
   io.out(`${lines}${missing}Plan: ${planSummary(plan)}.\n`);
   // Warnings follow the plan, where a long one cannot push them off the screen.
+  if (unreadable.length > 0) io.err(problemLines(unreadable));
   warn(io, prepared.warnings);
   if (excess && !flags.check) throw new Error(`${excess}\nNothing was changed.`);
   if (excess) warn(io, [excess]);
@@ -74,13 +75,20 @@ async function applyOnce(flags: ApplyFlags, client: ApiClient, io: CliIo): Promi
   );
   warn(io, await removalWarnings(emptied, (path) => client.get(path), io.clock.nowMs()));
   if (flags.check) return plan.steps.some(({ action }) => action !== 'adopt') ? EXIT_DRIFT : 0;
-  if (plan.steps.length === 0) return 0;
-  if (!flags.yes) await confirm(io);
   const total = plan.steps.length;
-  await execute(prepared, owner, client, io, startProgress(io, total).onWritten).catch((error: unknown) => {
-    throw new Error(`${messageOf(error)} Repeat the command to apply the rest.`);
-  });
-  return `Applied ${total} ${total === 1 ? 'change' : 'changes'}.\n`;
+  if (total > 0) {
+    if (!flags.yes) await confirm(io);
+    await execute(prepared, owner, client, io, startProgress(io, total).onWritten).catch((error: unknown) => {
+      const remedy = /permission denied|ACL not found/i.test(messageOf(error))
+        ? 'Use a token that may write these entries'
+        : 'Repeat the command';
+      throw new Error(`${messageOf(error)} ${remedy} to apply the rest.`);
+    });
+    io.out(`Applied ${total} ${total === 1 ? 'change' : 'changes'}.\n`);
+  }
+  if (unreadable.length > 0)
+    throw new Error('The rows with problems were not applied, and their instances stay as they are.');
+  return 0;
 }
 
 function missingLine(counts: Readonly<Record<string, number>>, owner: string): string {

@@ -47,7 +47,7 @@ const UNCHANGED = { code: 0, writes: [], out: expect.stringContaining('2 unchang
 test("reads NetBox's devices with its token, and sends each token only to its own server", async () => {
   const netbox = await startFakeNetbox(['sw1', 'db1:9187', null]);
   onTestFinished(() => netbox.close());
-  const flags = ['-service=node', '-port=9100', '-token=registry-secret'];
+  const flags = ['-service=node', '-port=9100', '-max-remove=2', '-token=registry-secret'];
   expect(await apply(netbox.url, flags)).toMatchObject(refusal('devices/: status 403 Forbidden'));
   const env = {
     PROCONSUL_SOURCE_HEADERS: `# NetBox\nAuthorization: Token ${NETBOX_TOKEN}\n`,
@@ -66,7 +66,8 @@ test("reads NetBox's devices with its token, and sends each token only to its ow
 test('names the service after the path, and shows neither the query nor the user', async () => {
   const body = [{ targets: ['a:1', 'a b'] }];
   const { address, requests } = await serve({ 'GET /*': { body } });
-  const run = (path) => apply(`http://me:example-pw@${address}${path}?key=example-pw#example-pw`);
+  const run = (path) =>
+    apply(`http://me:example-pw@${address}${path}?key=example-pw#example-pw`, ['-max-remove=2']);
   const [named, unnamed] = [await run('/node.json'), await run('/devices/')];
   expect(named.ids).toEqual(['node-a-1', 'node-a-b']);
   expect(unnamed).toMatchObject(refusal('add -service NAME'));
@@ -86,19 +87,20 @@ test.each([
   ['the empty list of a Go program', { body: 'null\n' }, '-allow-empty'],
   ...[
     'Unauthorized',
+    'java.lang.NullPointerException',
     'Unauthorized.',
     'access_denied',
     'Error500',
     '错误',
     'error\ntimeout',
     'error:500',
-  ].map((body) => [`the text ${JSON.stringify(body)}`, { body }, 'add the header row "address"']),
-  ...[
     'Unauthorized code=401',
     'Unauthorized code=401 v=1.2',
+    'Forbidden ip=203.0.113.7',
     'error=denied',
+    'error=token.expired\n',
     'status=error\nmessage=denied',
-  ].map((body) => [JSON.stringify(body), { body }, 'may be an error message']),
+  ].map((body) => [`the text ${JSON.stringify(body)}`, { body }, 'Nothing was changed']),
   ...Object.entries({
     'X-Next-Page': '2',
     'X-Total-Pages': '2',
@@ -111,15 +113,20 @@ test.each([
     { headers: { Link: '<a>; rel=first, <b>; rel="next last"' }, body: CSV },
     'pages',
   ],
-  ['a page of a REST API', { body: { count: 9, next: 'http://a/?offset=1', results: [] } }, 'pages'],
+  [
+    'a page of a REST API',
+    { body: { count: 9, next: 'http://a/?offset=1', results: [] } },
+    'plugin-prometheus-sd',
+  ],
   ['gzip without its trailer', { headers: GZIP, body: gzipSync(CSV).subarray(0, -4) }, 'unexpected end'],
+  ['the last page of a REST API', { body: { count: 0, next: null, results: [] } }, 'plugin-prometheus-sd'],
   ['an unknown encoding', { headers: { 'Content-Encoding': 'br' }, body: CSV }, 'Content-Encoding'],
   ['too much', { body: Buffer.alloc(17 << 20), staysOpen: true }, '16 MiB'],
   ['too much in gzip', { headers: GZIP, body: gzipSync(Buffer.alloc(17 << 20)) }, '16 MiB'],
   ['a loop of redirects', { status: 302, headers: { Location: '/hosts' } }, '10 redirects'],
 ])('%s changes nothing', async (_, response, reason) => {
   const { url } = await serve({ 'GET /hosts': response });
-  const run = await apply(`${url}/hosts`, [], WITH_KEY);
+  const run = await apply(`${url}/hosts`, ['-service=db'], WITH_KEY);
   expect(run).toMatchObject(refusal(reason));
   expect(run.out + run.err).not.toContain(KEY);
 });
@@ -134,9 +141,9 @@ test('the paging headers of a whole list are accepted', async () => {
   expect((await apply(`${url}/groups`)).code).toBe(0);
 });
 
-test('a plain list needs a header, an address or a registered host', async () => {
+test('a plain list may have any host names', async () => {
   const { instances } = await runApply('web1', '-service=a -yes');
-  for (const body of ['address\ndb1', 'db1\n10.0.0.1/24', 'db1.dc1', 'https://db1/', 'db1\nWEB1:80']) {
+  for (const body of ['db1', 'address\ndb1', 'db1\n10.0.0.1/24', 'db1.dc1', 'https://db1/', 'db1\nWEB1:80']) {
     const { url } = await serve({ 'GET /hosts': { body } });
     const run = await runApply('[]', `-f=${url}/hosts -service=a -yes`, { instances, name: 'a.json' });
     expect(run.code, run.err).toBe(0);
@@ -159,31 +166,43 @@ test.each([
   ['app.properties', 'log.ERROR: off'],
 ])('%s with the content %j is no error message', async (path, body) => {
   const { url } = await serve({ 'GET /*': { body } });
-  const run = await apply(`${url}/${path}`, body.includes('web1') ? ['-service=db'] : []);
+  const run = await apply(
+    `${url}/${path}`,
+    body.includes('web1') ? ['-service=db', '-max-remove=2'] : ['-max-remove=2'],
+  );
   expect(run.out, run.err).toMatch(/^\+ .*(web1|ERROR)/m);
 });
 
-test('an inventory of short names is accepted once one of its hosts is registered', async () => {
-  const { instances } = await runApply('web1', '-service=a -yes');
-  const { url } = await serve({ 'GET /hosts': { body: 'web1 rack=4\nweb2 rack=5' } });
-  const run = (known) =>
-    runApply('[]', `-f=${url}/hosts -service=a -yes`, { instances: known, name: 'a.json' });
-  expect([(await run([])).code, (await run(instances)).code]).toEqual([1, 0]);
+test('an error page among several URLs removes nothing', async () => {
+  const { instances } = await runApply('h1\nh2\nh3', '-service=a -yes');
+  const { url } = await serve({ 'GET /a': { body: 'h1' }, 'GET /b': { body: 'Unauthorized' } });
+  const flags = `-f=${url}/b -service=a -yes -prune`;
+  expect(await runApply('h1', flags, { instances })).toMatchObject(refusal('may be an error page'));
 });
 
 test.each([
-  ['Forbidden ip=203.0.113.7', ['-service=db']],
-  ['error=token.expired\n', []],
-])('the single line %j is refused although it ends in an address', async (body, flags) => {
-  const { url } = await serve({ 'GET /*': { body } });
-  expect(await apply(`${url}/source`, flags)).toMatchObject(refusal('may be an error message'));
+  ['', CSV],
+  ['aws-chunked', CSV],
+  ['gzip,aws-chunked', gzipSync(CSV)],
+])('the Content-Encoding %j of an object store is accepted', async (encoding, body) => {
+  const head = `Content-Encoding: ${encoding}\r\nContent-Length: ${body.length}\r\n\r\n`;
+  expect(await apply(await serveRaw(head, body))).toMatchObject(UNCHANGED);
+});
+
+test('sends a password without a user, and asks for JSON unless the path names another format', async () => {
+  const { address, requests } = await serve({ 'GET /*': { body: CSV } });
+  for (const path of ['hosts', 'hosts.csv']) await apply(`http://:example-pw@${address}/${path}`);
+  expect(requests.map(({ headers }) => [headers.authorization, headers.accept])).toEqual([
+    [`Basic ${btoa(':example-pw')}`, 'application/json, */*;q=0.9'],
+    [`Basic ${btoa(':example-pw')}`, '*/*'],
+  ]);
 });
 
 test.each(['Service Unavailable', '404 page not found', 'Error: denied\nReason: expired'])(
   '%j is no .properties file',
   async (body) => {
     const { url } = await serve({ 'GET /*': { body } });
-    expect(await apply(`${url}/app.properties`)).toMatchObject(refusal('may be an error message'));
+    expect(await apply(`${url}/app.properties`)).toMatchObject(refusal('may be an error page'));
   },
 );
 

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { TOO_LARGE } from '../../../../shared/apply/input.ts';
+import { formatOfName, NETBOX_REMEDY, TOO_LARGE } from '../../../../shared/apply/input.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { transportError } from '../../../../shared/formats/go-errors.ts';
 import { decodeLoosely } from '../../../../shared/formats/text-encoding.ts';
@@ -74,10 +74,13 @@ export async function download(
   maxBytes: number,
   options: DownloadOptions = { headers: {} },
 ): Promise<Download> {
-  const { origin, pathname, username } = new URL(url);
+  const { origin, pathname, username, password } = new URL(url);
   const name = origin + pathname;
-  const hasCredentials = username !== '' || Object.keys(options.headers).length > 0;
-  const headers = { accept: '*/*', 'accept-encoding': 'gzip', ...options.headers };
+  const hasCredentials = username + password !== '' || Object.keys(options.headers).length > 0;
+  // Like Prometheus, ask for JSON, unless the path names another format.
+  const accept =
+    /\.\w+$/.test(pathname) && formatOfName(pathname) !== 'json' ? '*/*' : 'application/json, */*;q=0.9';
+  const headers = { accept, 'accept-encoding': 'gzip', ...options.headers };
   try {
     return await followRequest(url, { ...options, headers }, async (response, last, hasLeftOrigin) => {
       const anonymousOrigin = hasCredentials && hasLeftOrigin ? last.origin : undefined;
@@ -114,8 +117,12 @@ export async function download(
 /** undici fails if the body ends before its length or its last chunk, and zlib before its trailer. */
 async function bodyOf({ body, headers }: StreamedResponse, maxBytes: number): Promise<Buffer> {
   const bytes = await readBytes(body, maxBytes, TOO_LARGE);
-  const { 'content-encoding': encoding = 'identity' } = headers;
-  if (/^identity$/i.test(encoding)) return bytes;
+  // S3 stores keep the `aws-chunked` of an upload, but send the object without that framing.
+  const encoding = (headers['content-encoding'] ?? '')
+    .split(/[\s,]+/)
+    .filter((each) => !/^(identity|aws-chunked|)$/i.test(each))
+    .join();
+  if (encoding === '') return bytes;
   if (!/^gzip$/i.test(encoding)) throw new Error('the response has a Content-Encoding other than gzip');
   try {
     return gunzipSync(bytes, { maxOutputLength: Math.max(1, maxBytes) });
@@ -129,7 +136,8 @@ function contentProblem({ headers }: StreamedResponse, text: string): string | u
   const hasEnd = 'content-length' in headers || /chunked/i.test(transfer) || /gzip/i.test(encoding);
   // Parsing is needed only for an envelope of pages, or as proof that the text is complete.
   const json = text.startsWith('{') || !hasEnd ? parsedJson(text) : undefined;
-  if (Object(json).next || announcesPages(headers)) return PAGED;
+  if (Object(json).next) return `${PAGED}; ${NETBOX_REMEDY}`;
+  if (announcesPages(headers)) return PAGED;
   if (/^<[!?a-z]/i.test(text)) return 'the response is HTML or XML, such as a login page, and not a list';
   if (!hasEnd && !(json instanceof Object))
     return 'the response may be cut off, because it has no Content-Length and is neither chunked nor complete JSON';

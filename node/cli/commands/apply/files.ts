@@ -18,11 +18,9 @@ import {
   TOO_LARGE,
   TOO_MANY,
 } from '../../../../shared/apply/input.ts';
-import { mayBeStatusText } from '../../../../shared/apply/lines/format.ts';
-import { type InputFile, parseFiles } from '../../../../shared/apply/readers.ts';
+import { type InputFile, type ParsedFile, parseFiles } from '../../../../shared/apply/readers.ts';
 import type { Registered } from '../../../../shared/apply/registered.ts';
 import type { Table } from '../../../../shared/apply/tables/cells.ts';
-import { looksLikeIp, looksLikeUrl } from '../../../../shared/apply/tables/content.ts';
 import { layoutOf } from '../../../../shared/apply/tables/layout.ts';
 import {
   columnKey,
@@ -34,7 +32,6 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { systemText } from '../../../../shared/formats/go-errors.ts';
 import { shellWord } from '../../../../shared/formats/shell-word.ts';
 import { type DecodeOptions, decodeLoosely, decodeText } from '../../../../shared/formats/text-encoding.ts';
-import { hostAndPort, isHost } from '../../../../shared/instances/address.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
 import { type Download, type DownloadOptions, download, isUrl, PAGED } from './download.ts';
 import { type RepeatedValue, withoutValues } from './request-values.ts';
@@ -57,6 +54,8 @@ export interface InputOptions extends TableOptions {
   readonly request?: DownloadOptions;
   /** If given, files are read before and after this wait, and must not change. */
   readonly settle?: (() => Promise<void>) | undefined;
+  /** The options outlive edits of the input, so what they name may be gone. */
+  readonly isRecurring?: boolean;
   /** Called only if a file has rows. */
   readonly readRegistered?: () => Promise<Registered>;
 }
@@ -66,6 +65,8 @@ export interface FileInput extends Input {
   readonly hasSettings: boolean;
   /** The files and URLs that declare nothing. */
   readonly emptyFiles: readonly string[];
+  /** By URL, what it declares. Empty unless the run has several sources. */
+  readonly byUrl: ReadonlyMap<string, Input>;
   /** A URL whose response came from an origin that did not get its credentials. */
   readonly anonymous: Download | undefined;
   /** Values of the requests that messages about the input must not quote. */
@@ -86,16 +87,15 @@ export async function readInput(paths: readonly string[], options: InputOptions 
       throw new Error(`open ${shown}: ${reason}`);
     },
   );
-  const parsed = await parseFiles(files, sheet);
+  const parsed = await parseFiles(files, sheet, Object.keys(options.columns ?? {}));
   if (parsed.reduce((sum, { entries }) => sum + entries, keys.length) > MAX_ENTRIES)
     throw new Error(TOO_MANY);
   const tables = parsed.flatMap(({ table }) => table ?? []);
   const inventories = parsed.flatMap(({ inventory }) => inventory ?? []);
   const lists = [...tables, ...inventories];
   own.warnings.push(...inventories.flatMap(unreadVariables));
-  own.problems.push(...unusedColumns(tables, options), ...unclearRows(lists, options));
-  if (options.check && lists.length === 0)
-    own.problems.push('-add-check: only CSV files, workbooks and inventories have rows');
+  for (const { text, isHarmless } of [...unusedColumns(parsed, options), ...unclearRows(lists, options)])
+    (isHarmless && options.isRecurring ? own.warnings : own.problems).push(text);
   // The files' own problems are reported even if no agent responds.
   const registered = await (lists.length > 0 ? options.readRegistered?.() : undefined)?.catch(
     (error: unknown) => {
@@ -103,19 +103,10 @@ export async function readInput(paths: readonly string[], options: InputOptions 
       return undefined;
     },
   );
-  const known = new Set(registered?.allOwned.flatMap(({ Address }) => Address?.toLowerCase() || []));
-  const inputs = parsed.map(({ entries, inventory, isSettings, table, read }, at) => {
+  const inputs = parsed.map(({ entries, table, read }, at) => {
     const source = downloads.find(({ bytes }) => bytes === files[at]?.bytes);
     if (source && entries < source.minEntries)
       return { ...emptyInput(), problems: [`${source.name}: ${PAGED}`] };
-    if (source && table && mayBeMessage(table, options, known))
-      return { ...emptyInput(), problems: [`${source.name}: ${MESSAGE_PROBLEM}`] };
-    if (
-      source &&
-      (inventory || isSettings) &&
-      mayBeStatusText(decodeLoosely(source.bytes), source.name, known)
-    )
-      return { ...emptyInput(), problems: [`${source.name}: ${STATUS_PROBLEM}`] };
     if (table === undefined || table.sheets.length < 2 || sheet !== '')
       return read({ ...options, registered });
     const choices = table.sheets.map((name) => `-sheet ${shellWord(name)}`).join(' or ');
@@ -124,8 +115,12 @@ export async function readInput(paths: readonly string[], options: InputOptions 
       problems: [`${table.name}: other sheets have content too; ${FLAGS_HINT}${choices}`],
     };
   });
-  const input = mergeInputs([{ ...own, keys }, ...inputs]);
   const folder = prefix.replace(/[^/]$/, '$&/');
+  const inFolder = (part: Input): Input => ({
+    ...part,
+    keys: part.keys.map((each) => ({ ...each, key: folder + each.key })),
+  });
+  const input = inFolder(mergeInputs([{ ...own, keys }, ...inputs]));
   const repeated = downloads.flatMap((each) => each.repeated);
   return {
     ...input,
@@ -133,32 +128,18 @@ export async function readInput(paths: readonly string[], options: InputOptions 
     warnings: withoutValues(input.warnings, repeated),
     skipped: withoutValues(input.skipped, repeated),
     repeated,
-    keys: input.keys.map((each) => ({ ...each, key: folder + each.key })),
     hasSettings: parsed.some(({ isSettings }) => isSettings),
     emptyFiles: files
       .filter((_, at) => inputs[at]?.services.length === 0 && inputs[at].keys.length === 0)
       .map(({ name }) => name),
+    byUrl: new Map(
+      inputs.flatMap((each, at) => {
+        const name = files[at]?.name ?? '';
+        return files.length > 1 && isUrl(name) ? [[name, inFolder(each)] as const] : [];
+      }),
+    ),
     anonymous: downloads.find(({ anonymousOrigin }) => anonymousOrigin !== undefined),
   };
-}
-
-const MESSAGE_PROBLEM =
-  'the response may be an error message, because it has no known header, IP address, dotted name or registered host; if it lists hosts, add the header row "address", or apply it once from a file';
-
-const STATUS_PROBLEM =
-  'the response may be an error message, because it has no comment or section, and no line starts with a dotted name, an address or a registered host; if it is not, add a comment line, or pipe it into -f -';
-
-/** Any word is a valid host name, so an error text with status 200 would replace the owner's instances. */
-function mayBeMessage(table: Table, options: TableOptions, known: ReadonlySet<string>): boolean {
-  const { sections } = layoutOf(table, options);
-  if (sections.some(({ headerRow, isHeaderGuessed }) => headerRow > 0 && !isHeaderGuessed)) return false;
-  const isAddress = (cell: string): boolean => {
-    const { host } = hostAndPort(cell.toLowerCase());
-    return known.has(host) || looksLikeIp(cell) || looksLikeUrl(cell) || (isHost(host) && /\../.test(host));
-  };
-  return (
-    table.rows.length > 0 && !table.rows.some(({ cells }) => cells.some((cell) => isAddress(cell.trim())))
-  );
 }
 
 function unreadVariables({ file }: Table): string[] {
@@ -167,31 +148,46 @@ function unreadVariables({ file }: Table): string[] {
     .map((name) => `${file}: ${name} is not read, so an ansible_host there has no effect`);
 }
 
+/** A flag that fits nothing in the input. */
+interface UnusedFlag {
+  readonly text: string;
+  /** The input can be read as it is meant without it. */
+  readonly isHarmless: boolean;
+}
+
 /** A mistyped title would otherwise leave its column to `-other-columns`. */
-function unusedColumns(tables: readonly Table[], options: TableOptions): string[] {
-  if (Object.keys(options.columns ?? {}).length === 0) return [];
-  const sections = tables.flatMap((table) => layoutOf(table, options).sections);
-  const known = new Set(
-    sections.flatMap(({ headerRow, columns }) =>
+function unusedColumns(files: readonly ParsedFile[], options: TableOptions): UnusedFlag[] {
+  const columns = Object.entries(options.columns ?? {});
+  if (columns.length === 0 || files.every(({ entries }) => entries === 0)) return [];
+  const sections = files.flatMap(({ table }) => (table ? layoutOf(table, options).sections : []));
+  const known = new Set([
+    ...files.flatMap(({ labels = [] }) => [...labels].map(columnKey)),
+    ...sections.flatMap(({ headerRow, columns }) =>
       columns.flatMap(({ number, title }) => [`${number}`, `${headerRow}:${number}`, columnKey(title)]),
     ),
-  );
-  return Object.keys(options.columns ?? {})
-    .filter((title) => !known.has(columnKey(title)))
-    .map(
-      (title) => `-column ${shellWord(title)}: no table has this column; use its title or its number from 1`,
-    );
+  ]);
+  return columns
+    .filter(([title]) => !known.has(columnKey(title)))
+    .map(([title, field]) => ({
+      text: `-column ${shellWord(title)}: no table has this column, and no target this label; use its title or its number from 1`,
+      // Without one of these, rows would be read as other instances.
+      isHarmless: !/^(name|id|address|port)$/.test(field),
+    }));
 }
 
 /** A row number that is meant for one file must not drop an instance from another. */
-function unclearRows(tables: readonly Table[], { skippedRows = [] }: TableOptions): string[] {
+function unclearRows(tables: readonly Table[], { skippedRows = [] }: TableOptions): UnusedFlag[] {
   return skippedRows.flatMap((selector) => {
     const [first, other] = tables.filter((table) => selectedRows(selector, table).length > 0);
     const start = `-skip-row ${shellWord(selector)}:`;
     if (first === undefined)
-      return `${start} no table has this row; use its number or the text of its first cell`;
+      return {
+        text: `${start} no table has this row; use its number or the text of its first cell`,
+        isHarmless: true,
+      };
     if (other === undefined || !ROW_NUMBERS.test(selector)) return [];
-    return `${start} several files have this row; name one, as in ${shellWord(`${first.file}:${selector.replace(/.*:/, '')}`)}`;
+    const example = shellWord(`${first.file}:${selector.replace(/.*:/, '')}`);
+    return { text: `${start} several files have this row; name one, as in ${example}`, isHarmless: false };
   });
 }
 

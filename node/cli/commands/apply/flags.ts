@@ -1,6 +1,6 @@
 /** The flags of `apply`, and the combinations that it refuses. */
 
-import type { TableOptions } from '../../../../shared/apply/tables/options.ts';
+import { ROW_NUMBERS, type TableOptions } from '../../../../shared/apply/tables/options.ts';
 import { bool, type Call, duration, list, text } from '../../command.ts';
 import { HEADERS_VARIABLE, isUrl, sourceHeaders } from './download.ts';
 import { parseRemovalLimit, type RemovalLimit } from './removal-limit.ts';
@@ -27,7 +27,7 @@ export const APPLY_FLAGS = {
   check: bool('Change nothing, and exit with 2 if the registry differs from the input.'),
   prune: bool('Remove entries of this owner that are not in the input.'),
   'max-remove': text(
-    'Change nothing if -prune would remove more instances, or more keys, than this number or share: 20, 10%. Default with -yes or -every: refuse a net loss of more than half and more than 10.',
+    'Change nothing if -prune would remove more instances, or more keys, than this number or share: 20, 10%. Default with -yes or -every: refuse a net loss of more than half and more than 10, and a run that keeps none.',
   ),
   'allow-empty': bool('Let -prune accept empty input, and lift the default of -max-remove.'),
   'take-over': bool('Transfer entries that belong to another owner.'),
@@ -62,6 +62,10 @@ export function checkedFlags({ args, flags: given, io, isGiven }: Given): ApplyF
   if (isGiven('every') && flags.check) throw new Error('-every cannot be combined with -check.');
   if (isGiven('every') && flags.f.includes('-'))
     throw new Error('-every cannot read standard input again. Name a file or URL with -f.');
+  if (isGiven('every') && flags['skip-row'].some((selector) => ROW_NUMBERS.test(selector)))
+    throw new Error(
+      'With -every, -skip-row takes the text of a first cell, because an edit changes row numbers.',
+    );
   if (flags.listen !== '' && !isGiven('every')) throw new Error('-listen needs -every.');
   if (flags['source-timeout'] <= 0) throw new Error('-source-timeout must be positive.');
   if (flags['header-file'] !== '' && !flags.f.some(isUrl))

@@ -124,8 +124,36 @@ test('a pass that would remove too much fails without any change', async () => {
   const { netbox, paused, next, ids, isReady } = await startWithNetbox(hosts(30));
   await paused();
   netbox.names = ['new'];
-  expect(await next()).toEqual([expect.stringContaining('use -max-remove 30.')]);
+  expect(await next()).toEqual([expect.stringContaining('use -max-remove 100%.')]);
   expect([ids().length, await isReady()]).toEqual([30, false]);
+});
+
+test('a number in -max-remove does not let a pass replace a small inventory', async () => {
+  const { netbox, paused, next, ids } = await startWithNetbox(hosts(8), ['-max-remove=20']);
+  await paused();
+  netbox.names = ['new'];
+  expect([await next(), ids().length]).toEqual([[expect.stringContaining('use -max-remove 100%.')], 8]);
+});
+
+test('logs a bad row once, counts it, and outlives a row that it was told to skip', async () => {
+  const path = file('rows.csv', `${tableOf(['h1', 'h2'])}Total\n`);
+  const { paused, next, ids, metric, isReady } = await start([`-f=${path}`, '-skip-row=Total']);
+  const pass = async (names) => {
+    file('rows.csv', tableOf(names));
+    await next();
+    return (await next()).join('\n');
+  };
+  await paused();
+  await next();
+  expect(await pass(['h1', '', 'h3'])).toMatch(/WARN.*not applied: .*row 3, column address/);
+  expect(await pass(['h1', '', 'h3'])).toBe('');
+  expect([ids(), await metric('skipped_rows'), await isReady()]).toEqual([
+    ['node-h1', 'node-h2', 'node-h3'],
+    1,
+    true,
+  ]);
+  await pass(['h1', 'h3']);
+  expect([ids(), await metric('skipped_rows')]).toEqual([['node-h1', 'node-h3'], 0]);
 });
 
 test('-prune=false only adds and changes', async () => {
@@ -181,6 +209,7 @@ test('a signal ends a pause at once, and a stalled pass after 5 s, with status 0
 test.each([
   ['hosts.csv', '-every=0s', 'at least 1s'],
   ['hosts.csv', '-every=1m -check', '-check'],
+  ['hosts.csv', '-every=1m -skip-row=2', 'row numbers'],
   ['-', '-every=1m', 'standard input'],
   ['hosts.csv', '-listen=127.0.0.1:1', 'needs -every'],
   ['hosts.csv', '-header-file=a', 'needs -f with a URL'],

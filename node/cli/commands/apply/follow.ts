@@ -42,6 +42,10 @@ function createStatus() {
   return Object.assign(status, {
     lastSuccess: gauge('last_success_timestamp_seconds', 'When the registry last matched the input.'),
     entries: gauge('entries', 'Instances and keys that the input had then.'),
+    skippedRows: gauge(
+      'skipped_rows',
+      'Rows that the last pass could not read, or found registered under another ID.',
+    ),
     changes: counter('changes_total', 'Entries added, changed, adopted or removed.'),
     failures: counter('failures_total', 'Passes that failed.'),
   });
@@ -71,7 +75,9 @@ async function repeatPasses(
   async function pass(client: ApiClient): Promise<void> {
     const prepared = await prepare(flags, client, io);
     const { steps, unchanged } = prepared.plan;
-    warn(prepared.warnings);
+    warn([...prepared.unreadable.map((problem) => `not applied: ${problem}`), ...prepared.warnings]);
+    const skippedRows = prepared.services.unreadableRows + prepared.services.skipped.length;
+    status.skippedRows.set(skippedRows);
     logSkipped(prepared.skipped);
     if (prepared.excess) throw new Error(prepared.excess);
     await execute(prepared, owner, client, io, (step) => {
@@ -80,7 +86,11 @@ async function repeatPasses(
     });
     const entries = unchanged + steps.filter(({ action }) => action !== 'remove').length;
     if (!hasPassed || steps.length > 0)
-      log.info('the entries that the token can read match the input', { entries, changes: steps.length });
+      log.info('the entries that the token can read match the input', {
+        entries,
+        changes: steps.length,
+        ...(skippedRows > 0 && { skipped: skippedRows }),
+      });
     hasPassed = true;
     status.entries.set(entries);
   }

@@ -96,7 +96,11 @@ test("without -prune, the plan counts the owner's entries that the input lacks",
 
 describe('maintenance', () => {
   const HEADER = 'Service,IP,Port,meta.hostname\n';
-  const edit = async (before, after, { flags = '-prune', end = undefined, routes = {} } = {}) => {
+  const edit = async (
+    before,
+    after,
+    { flags = '-prune -max-remove=100%', end = undefined, routes = {} } = {},
+  ) => {
     const [first, ...rest] = (await runApply(HEADER + before, '-yes')).instances.toSorted((a, b) =>
       a.Definition.ID.localeCompare(b.Definition.ID),
     );

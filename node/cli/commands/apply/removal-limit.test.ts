@@ -12,6 +12,8 @@ async function shrink(owned, names, flags) {
 test.each([
   ['more than half and more than ten', 21, hosts(10), '-yes', '11'],
   ['the same despite an addition', 30, [...hosts(5), 'new'], '-yes', '25'],
+  ['all, whatever is added', 2, hosts(3, 'new'), '-yes', '2'],
+  ['all for others, even with -allow-empty', 2, ['new'], '-yes -allow-empty', '2'],
   ['more than a count', 4, hosts(2), '-yes -max-remove=1', '2'],
   ['more than a share', 3, hosts(2), '-yes -max-remove=33%', '34%'],
   ['more than a count, even if replaced', 2, hosts(2, 'new'), '-yes -max-remove=0', '2'],
@@ -30,7 +32,9 @@ test.each([
 test.each([
   ['half', 22, hosts(11), '-yes'],
   ['ten', 11, hosts(1), '-yes'],
-  ['all in a rename', 30, hosts(30, 'new'), '-yes'],
+  ['all but one in a rename', 30, ['db0', ...hosts(29, 'new')], '-yes'],
+  ['the only one', 1, ['new'], '-yes'],
+  ['all with -allow-empty', 3, [], '-yes -allow-empty'],
   ['most with -allow-empty', 30, hosts(1), '-yes -allow-empty'],
   ['most after a confirmation', 30, hosts(1), ''],
 ])('removing %s is allowed', async (_, owned, names, flags) => {

@@ -33,32 +33,49 @@ export function removalsOf(steps: readonly Step[], owned: number, what: string):
   return { what, owned, removed: count('remove'), gained: count('add', 'adopt') };
 }
 
+export interface RemovalPolicy {
+  readonly limit: RemovalLimit | undefined;
+  readonly isUnattended: boolean;
+  readonly isRecurring: boolean;
+  readonly allowsEmpty: boolean;
+  /** Why the input may be incomplete, in which case the default allows no net loss. */
+  readonly doubt: string | undefined;
+}
+
 /**
- * An explicit limit counts every removal. The default counts the net loss, because a rename replaces every instance.
+ * An explicit limit counts every removal. The default counts the net loss, because an edited row may get a new ID.
  *
- * @param doubt why the input may be incomplete, in which case the default allows no net loss
  * @returns why the run must stop, with the value that would allow it, or undefined
  */
-export function excessiveRemoval(
-  kinds: readonly Removals[],
-  limit?: RemovalLimit,
-  doubt?: string,
-): string | undefined {
+export function excessiveRemoval(kinds: readonly Removals[], policy: RemovalPolicy): string | undefined {
+  const { limit, isUnattended, isRecurring, allowsEmpty, doubt } = policy;
   const amountOf = ({ removed, owned }: Removals): number =>
     limit?.isPercent && removed > 0 ? Math.ceil((100 * removed) / owned) : removed;
-  const excess = kinds.find((kind) =>
-    limit
-      ? amountOf(kind) > limit.amount
-      : kind.removed - kind.gained > (doubt ? 0 : Math.max(SMALL_LOSS, kind.owned / 2)),
+  const needed = `${Math.max(...kinds.map(amountOf))}${limit?.isPercent ? '%' : ''}`;
+  const refusal = (kind: Removals | undefined, reason: string, value = needed): string | undefined =>
+    kind &&
+    `${removalText(kind)}, ${reason}. Check that the input is complete. To proceed, use -max-remove ${value}.`;
+  // An error page can be read as a list of hosts or settings, but not as one that is registered.
+  const isEmptied = allowsEmpty && kinds.every(({ gained }) => gained === 0);
+  const replaced = kinds.find(({ owned, removed }) => owned > 1 && removed === owned && !isEmptied);
+  const keepsNone = 'so the input may be an error page';
+  // A standing number is meant for ordinary edits, and may exceed a small inventory.
+  if (replaced && isRecurring && !(limit?.isPercent && limit.amount === 100))
+    return refusal(replaced, keepsNone, '100%');
+  if (limit)
+    return refusal(
+      kinds.find((kind) => amountOf(kind) > limit.amount),
+      'more than -max-remove allows',
+    );
+  if (!isUnattended) return undefined;
+  const shrunk = kinds.find(
+    ({ removed, gained, owned }) =>
+      !allowsEmpty && removed - gained > (doubt ? 0 : Math.max(SMALL_LOSS, owned / 2)),
   );
-  if (excess === undefined) return undefined;
-  const value = `${Math.max(...kinds.map(amountOf))}${limit?.isPercent ? '%' : ''}`;
-  const reason = limit
-    ? 'more than -max-remove allows'
-    : doubt
-      ? `but ${doubt}`
-      : 'more than an unattended run allows';
-  return `${removalText(excess)}, ${reason}. Check that the input is complete. To proceed, use -max-remove ${value}.`;
+  return (
+    refusal(shrunk, doubt ? `but ${doubt}` : 'more than an unattended run allows') ??
+    refusal(replaced, keepsNone)
+  );
 }
 
 export function removalWarning(kind: Removals): string[] {

@@ -1,0 +1,160 @@
+import { describe, expect, test } from 'vitest';
+import { runApply } from '../../testing/run-apply.ts';
+
+const apply = (content, flags = '', instances = [], name = 'node.json') =>
+  runApply(typeof content === 'string' ? content : JSON.stringify(content), `-yes -prune ${flags}`, {
+    name,
+    instances,
+  });
+const byId = ({ instances }) =>
+  Object.fromEntries(instances.map(({ Definition }) => [Definition.ID, Definition]));
+
+describe('credentials', () => {
+  const SECRETS = {
+    __meta_password: 'example-1',
+    __meta_netbox_custom_field_ipmi_password: 'example-2',
+    __meta_netbox_custom_field_community: 'example-3',
+    'vault.token': 'example-4',
+  };
+  const groups = ['a', 'b'].map((host) => ({
+    targets: [host],
+    labels: { ...SECRETS, token_ttl: '1h', needs_password: 'False' },
+  }));
+
+  test('in labels are dropped and named once, and the stored ones are removed', async () => {
+    const allowed = await apply(groups, '-allow-credentials');
+    expect(byId(allowed)['node-a'].Meta.__meta_password).toBe('example-1');
+    for (const run of [await apply(groups), await apply(groups, '', allowed.instances)]) {
+      expect([run.code, JSON.stringify(run.instances) + run.out + run.err]).toEqual([
+        0,
+        expect.not.stringContaining('example-'),
+      ]);
+      expect(byId(run)['node-b'].Meta).toMatchObject({ token_ttl: '1h', needs_password: 'False' });
+      expect(run.err.match(/ipmi_password.*-allow-credentials/g)).toHaveLength(1);
+    }
+  });
+
+  test('in a label stay out under another name', async () => {
+    const run = await apply(groups, '-column __meta_password=meta.x -column vault.token=tags');
+    expect([run.code, JSON.stringify(run.instances)]).toEqual([0, expect.not.stringContaining('example-')]);
+  });
+
+  test.each([
+    ['a.yaml', 'service: {id: a, name: a, meta: {db_password: example-1}}', ''],
+    ['a.json', '{"ID": "a", "Name": "a", "Tags": ["api_key=example-1"]}', ''],
+    [
+      'a.hcl',
+      'service {\nid = "a"\nname = "a"\nconnect { sidecar_service { meta { token = "example-1" } } }\n}',
+      '',
+    ],
+    ['a.csv', 'name,address,tags\na,10.0.0.1,snmp_community=example-1', ''],
+    ['a.csv', 'name,address,Note\na,10.0.0.1,example-1', '-column Note=meta.password'],
+    ['a.ini', '[all]\nh1', '-tag psk:example-1'],
+  ])('in %s with %j need the flag, unless they are stored already', async (name, content, flags) => {
+    const refused = await apply(content, flags, [], name);
+    expect(refused).toMatchObject({
+      code: 1,
+      writes: [],
+      err: expect.stringContaining('-allow-credentials'),
+    });
+    expect(refused.out + refused.err).not.toContain('example-1');
+    const { instances, out } = await apply(content, `${flags} -allow-credentials`, [], name);
+    expect([JSON.stringify(instances).includes('example-1'), out.includes('example-1')]).toEqual([
+      true,
+      false,
+    ]);
+    expect(await apply(content, flags, instances, name)).toMatchObject({ code: 0, writes: [] });
+  });
+
+  test('are not the tags that route to a service of such a name', async () => {
+    const Tags = ['secret', 'traefik.http.routers.token.rule=Host(`a`)', 'urlprefix-/token strip=/token'];
+    expect((await apply({ ID: 'a', Name: 'a', Tags })).code).toBe(0);
+  });
+});
+
+describe('-column', () => {
+  const FLAGS = '-column ip=address -column role=service -column groups=tags -port 9100 -add-check tcp';
+  const device = (name, labels) => ({ targets: [name], labels: { role: 'db', ...labels } });
+
+  test('maps and drops labels', async () => {
+    const labels = { ip: '10.0.0.1/24', groups: 'eu,ssd', site: 'ams', note: 'x', p: '9187' };
+    const groups = [device('Rack 4 db', labels), device('sw1:161', { ip: 'fd00::1', role: 'snmp' })];
+    const flags = `${FLAGS.replace('-port 9100 ', '')} -column site=meta.dc -column note=ignore -column p=port`;
+    const run = await apply(groups, flags);
+    expect(byId(run), run.err).toMatchObject({
+      'db-Rack-4-db': {
+        Name: 'db',
+        Address: '10.0.0.1',
+        Port: 9187,
+        Tags: ['metrics', 'eu', 'ssd'],
+        Checks: [{ TCP: '10.0.0.1:9187' }],
+      },
+      'snmp-sw1-161': { Name: 'snmp', Address: 'fd00::1', Port: 161, Checks: [{ TCP: '[fd00::1]:161' }] },
+    });
+    expect(Object.keys(byId(run)['db-Rack-4-db'].Meta).sort().join()).toBe(
+      'dc,groups,ip,p,proconsul-owner,role',
+    );
+    expect(await apply(groups, flags, run.instances)).toMatchObject({ code: 0, writes: [] });
+  });
+
+  test('keeps a target that loses its address, and prunes beside one that never had any', async () => {
+    const at = (n) => device(`h${n}`, { ip: `10.0.0.${n}`, groups: '' });
+    const { instances } = await apply([at(1), at(2), at(3)], FLAGS);
+    const run = await apply([at(1), device('h2'), device('h4')], FLAGS, instances);
+    expect(byId(run)['db-h2'].Address).toBe('10.0.0.2');
+    expect([Object.keys(byId(run)).sort(), run.err]).toEqual([
+      ['db-h1', 'db-h2'],
+      expect.stringMatching(/"h2".*"ip"/),
+    ]);
+  });
+
+  test('follows a renamed target that keeps its address', async () => {
+    const labels = { ip: '10.0.0.1', groups: '' };
+    const { instances } = await apply([device('old', labels)], FLAGS);
+    expect(Object.keys(byId(await apply([device('new', labels)], FLAGS, instances)))).toEqual(['db-new']);
+  });
+
+  test('refuses a name that no label has', async () => {
+    expect(await apply([device('a')], '-column rolle=name')).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('-column rolle'),
+    });
+  });
+
+  test('maps the fields of JSON objects', async () => {
+    const hosts = [{ app: 'db', net: { ip: '10.0.0.1/24' }, groups: ['a,b', 'c'], serial: 7 }];
+    const flags = '-column net.ip=address -column groups=tags -other-columns ignore -port 1';
+    const run = await apply(hosts, flags);
+    expect(byId(run), run.err).toMatchObject({ 'db-10.0.0.1-1': { Tags: ['a,b', 'c'] } });
+  });
+});
+
+test.each([
+  ['[{"targets": ["10.0.0.1:80"]}]', [{ HTTP: 'http://10.0.0.1:80/up' }]],
+  ['[{"targets": ["https://a.test/x"]}]', [{ HTTP: 'https://a.test/up' }]],
+  [
+    '{"id": "a", "name": "a", "address": "10.0.0.1", "port": 80, "check": {"ttl": "1m"}}',
+    [{ CheckID: 'service:a' }, { HTTP: 'http://10.0.0.1:80/up' }],
+  ],
+])('-add-check gives %s a check', async (content, Checks) => {
+  const run = await apply(content, '-add-check http/up');
+  expect(run.instances, run.err).toMatchObject([{ Definition: { Checks } }]);
+  expect((await apply(content, '-add-check http/up', run.instances)).writes).toEqual([]);
+});
+
+test('a JSON list of addresses is a list of hosts, whatever its name', async () => {
+  for (const name of ['-', 'a.json'])
+    expect(
+      Object.keys(byId(await apply(['10.0.0.4/32', '10.0.0.5/32'], '-service n -port 1', [], name))).sort(),
+    ).toEqual(['n-10.0.0.4-1', 'n-10.0.0.5-1']);
+});
+
+test('spaces around a job are not part of the service name', async () => {
+  const { instances } = await apply([{ targets: ['a'], labels: { job: ' db ' } }]);
+  expect(instances[0].Definition.Name).toBe('db');
+});
+
+test('the plan counts the labels of a discovery mechanism', async () => {
+  const { out } = await apply([{ targets: ['a'], labels: { __meta_a: '1', __meta_b: '2', env: 'prod' } }]);
+  expect(out).toContain('(node at a, tags metrics, env=prod, 2 __meta_ labels)');
+});

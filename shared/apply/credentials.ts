@@ -1,0 +1,76 @@
+/** Keeps Meta values and tags whose names suggest credentials out of the registry, whatever the input's format. */
+
+import { isCredentialName, quoted } from '../instances/passwords.ts';
+import { labelOfTag } from '../instances/prometheus-target.ts';
+import type { ServiceDefinition } from '../model/definitions.ts';
+import type { ServiceInput } from './input.ts';
+
+export const CREDENTIAL_PROBLEM =
+  'looks like a credential, which everyone who can read the service would see; to store it anyway, add -allow-credentials';
+export const YES_OR_NO = /^(y|n|yes|no|true|false|on|off|是|否)$/i;
+
+type Labelled = Pick<ServiceDefinition, 'Meta' | 'Tags'>;
+
+export function isCredential(name: string, value: string): boolean {
+  const ownName = name.replace(/^__(meta_(\w+_custom_field_)?|param_)/, '');
+  return value !== '' && !YES_OR_NO.test(value) && isCredentialName(ownName);
+}
+
+/** A source exports its labels without anyone choosing them, so these are dropped instead of refused. */
+export function withoutCredentialLabels(declared: readonly ServiceInput[]): {
+  inputs: ServiceInput[];
+  warnings: string[];
+} {
+  const dropped = new Set<string>();
+  // Targets share their label names, and judging a name takes several regular expressions.
+  const harmless = new Set<string>();
+  const isKept = ([name, value]: readonly [string, string]): boolean => {
+    if (harmless.has(name)) return true;
+    if (!isCredential(name, '*')) harmless.add(name);
+    if (!isCredential(name, value)) return true;
+    dropped.add(name);
+    return false;
+  };
+  const inputs = declared.map((input) => {
+    if ('row' in input || !input.isTarget) return input;
+    const { Meta = {}, Tags = [] } = input.definition;
+    const kept = {
+      Meta: Object.fromEntries(Object.entries(Meta).filter(isKept)),
+      Tags: Tags.filter((tag) => pairsOfTag(tag).every(isKept)),
+    };
+    return { ...input, definition: { ...input.definition, ...kept } };
+  });
+  const warnings = [...dropped].map((name) => `dropped the label ${quoted(name)}: it ${CREDENTIAL_PROBLEM}`);
+  return { inputs, warnings };
+}
+
+/** A value that is registered already discloses nothing new, so an export can be applied again. */
+export function credentialProblem(wanted: ServiceDefinition, base?: ServiceDefinition): string | undefined {
+  const pairsIn = (each?: ServiceDefinition) => [...pairsOf(each), ...pairsOf(each?.Connect?.SidecarService)];
+  const stored = pairsIn(base);
+  const [name] =
+    pairsIn(wanted).find(
+      ([key, value]) =>
+        !stored.some((each) => each[0] === key && each[1] === value) && isCredential(key, value),
+    ) ?? [];
+  return name && `${quoted(name)} ${CREDENTIAL_PROBLEM}`;
+}
+
+/** A tag for display. */
+export function shownTag(tag: string): string {
+  return pairsOfTag(tag).some((pair) => isCredential(...pair))
+    ? tag.replace(/(?<!^label)([=:]).*/s, '$1***')
+    : tag;
+}
+
+function pairsOf({ Meta = {}, Tags = [] }: Labelled = {}): [name: string, value: string][] {
+  return [...Object.entries(Meta), ...Tags.flatMap(pairsOfTag)];
+}
+
+/** Of a dotted name only the last part counts, because `traefik.http.routers.token.rule` names a router. */
+function pairsOfTag(tag: string): [name: string, value: string][] {
+  const [label] = labelOfTag(tag);
+  if (label) return [label];
+  const [, name, value = ''] = /^([\p{L}\p{N}_.-]+)[=:](.*)/su.exec(tag) ?? [];
+  return name === undefined ? [] : [[name.slice(name.lastIndexOf('.') + 1), value]];
+}

@@ -1,0 +1,56 @@
+/** Decides which rows must not be applied because of what is registered, and which instances they keep. */
+
+import { idOf } from '../instances/canonical-definition.ts';
+import { quoted } from '../instances/passwords.ts';
+import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
+import type { ServiceDefinition } from '../model/definitions.ts';
+import type { UnreadableRow } from './input.ts';
+import { idKey, type RegisteredInstance } from './registry.ts';
+import { rowOf } from './row.ts';
+import { looksLikeHost } from './tables/content.ts';
+
+/** Equal for two registrations of the same thing. Several pages or scrapes of one port differ. '' without an address. */
+export function endpointKey(definition: ServiceDefinition): string {
+  const { name, address, port, meta } = rowOf(definition);
+  const request = Object.entries(meta).filter(
+    ([key]) => key === PROBE_TARGET_KEY || /^__(param_|metrics_path__$)/.test(key),
+  );
+  return address && JSON.stringify([name.toLowerCase(), address.toLowerCase(), port, request.sort()]);
+}
+
+/**
+ * `TBD` is a valid host name, so only its effect tells it from `nas`.
+ *
+ * @param displaced the instances that the row changes, or else those that the run prunes
+ */
+export function placeholderProblem(
+  address: string,
+  displaced: Iterable<RegisteredInstance>,
+): string | undefined {
+  if (address === '' || /\d/.test(address) || looksLikeHost(address)) return undefined;
+  const real = [...displaced].find(({ Definition }) => looksLikeHost(Definition.Address ?? ''))?.Definition;
+  return (
+    real &&
+    `${quoted(address)} may be a placeholder, and would replace ${quoted(idOf(real))}; if it is a host name, confirm it in a run without -yes and -every`
+  );
+}
+
+/**
+ * @param missing the owner's instances whose IDs no readable row has
+ * @returns those that no unreadable row stands for either, and whether that is certain
+ */
+export function unclaimed(
+  missing: readonly RegisteredInstance[],
+  unreadable: readonly UnreadableRow[],
+  isRegistered: (id: string) => boolean,
+): { missing: RegisteredInstance[]; isCertain: boolean } {
+  const ids = new Set(unreadable.map(({ id }) => id?.toLowerCase()));
+  const unknown = unreadable.filter(({ id }) => id === undefined || !isRegistered(id));
+  const addresses = new Set(unknown.map(({ address }) => address?.toLowerCase() || undefined));
+  return {
+    missing: missing.filter(
+      (each) => !ids.has(idKey(each)) && !addresses.has(each.Definition.Address?.toLowerCase() ?? ''),
+    ),
+    isCertain: !addresses.has(undefined),
+  };
+}
