@@ -119,7 +119,9 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
   return (exchange) => {
     const { method, target, kind, body, gone } = exchange;
     let headers = requestHeaders(exchange.headers, exchange.clientAddress);
-    if (!kind.isRead) headers = writeHeaders.get(headers) ?? withClientAddress(headers, exchange);
+    // Which instance an ID means can depend on the caller.
+    if (!kind.isRead || kind.operation?.routing === 'service-owner')
+      headers = writeHeaders.get(headers) ?? withClientAddress(headers, exchange);
     // The client did not choose the agent, so its session must not depend on that agent.
     if (kind.prefer.kind === 'client') headers = [...headers, ...FLOATING];
     return poolRequest({

@@ -65,6 +65,7 @@ export const VirtualOutcome = struct('Without `refusal` and `direction`, the req
   ),
   direction: optional(Direction),
   warnings: listOf(text()),
+  storedId: optional(text('See `STORED_ID_HEADER`.')),
   placed: optional(Placed),
   own: optional(
     struct('For the receiving agent, if it has the floating service.', {
@@ -80,6 +81,7 @@ export const VirtualLookup = struct('', {
   action: choice('', 'heartbeat', 'read'),
   kind: choice('', 'service', 'check'),
   id: text(),
+  caller: text('Its address.'),
   selection: Selection,
 });
 export type VirtualLookup = Static<typeof VirtualLookup>;

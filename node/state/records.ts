@@ -112,6 +112,19 @@ export interface FloatingRecord extends FloatingPlace {
   readonly renewals?: readonly Renewal[];
   /** See `PlacedService.gateway`. Stored from protocol level 11. */
   readonly gateway?: string;
+  /** Stored from protocol level 11. */
+  readonly origin?: Origin;
+}
+
+/** What decides whose a floating service is, when hosts share an ID. */
+export interface Origin {
+  /** The address from which it was last registered, other than by an edit, and the log index of that. */
+  readonly caller: string;
+  readonly index: number;
+  /** The requested IDs of the service and its checks that several hosts have had at once. See `itemKey`. */
+  readonly sharedIds?: readonly string[];
+  /** The hosts whose instances it has recently replaced. */
+  readonly predecessors?: readonly { readonly address: string; readonly untilMs: number }[];
 }
 
 /** A service or check that an agent had when it left. */

@@ -39,6 +39,7 @@ export const Direction = struct('Where the gateway is to send the request.', {
     'Several only if each has a copy of the same instance. None for a check of a node.',
   ),
   Subject: text('What the request is about, for an error message.'),
+  ID: optional(text('The stored ID, if it is not the requested one.')),
 });
 export type Direction = Static<typeof Direction>;
 
@@ -48,8 +49,14 @@ export const PLACED_HEADER = 'x-proconsul-placed';
 export const Placed = struct('Where heartbeats go from now on.', {
   ...NamedAgent.fields,
   Checks: listOf(text(), 'The TTL checks that the service has, or had.'),
+  Shared: optional(
+    listOf(text(), 'The check IDs that other instances have too, so that only the leader can route them.'),
+  ),
 });
 export type Placed = Static<typeof Placed>;
+
+/** In the response to a registration: the percent-encoded ID that it is stored under, if that is derived. */
+export const STORED_ID_HEADER = 'X-Proconsul-Stored-Id';
 
 /** In a heartbeat: the generation of the placement that the agent should apply first, or 0. */
 export const GENERATION_HEADER = 'x-proconsul-generation';

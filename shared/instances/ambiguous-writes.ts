@@ -3,7 +3,6 @@
 import { joinHostPort } from '../formats/go-errors.ts';
 import { NOTHING_CHANGED } from '../http/write-outcome.ts';
 import type { HeldInstance } from '../model/floating.ts';
-import { quoted } from './passwords.ts';
 
 export const AMBIGUOUS_WRITE = 'Ambiguous write: ';
 
@@ -70,22 +69,4 @@ function candidateLine({ absence, instance, node }: Candidate): string {
   if (!instance?.ID) return agent;
   const { ID, Address, Port } = instance;
   return `${agent}: service ${JSON.stringify(ID)}${Address && ` at ${JSON.stringify(joinHostPort(Address, Port))}`}`;
-}
-
-/** The text of the 409 for a registration whose default ID a healthy instance at another address has. */
-export function replacementRefusal(id: string, formerAddress: string): string {
-  return `An instance at ${quoted(formerAddress)} has the ID ${JSON.stringify(id)}, to which this registration defaults, and has not failed. To add an instance, give it an "ID" of its own. To replace that one, set "ID": ${JSON.stringify(id)}. ${NOTHING_CHANGED}`;
-}
-
-/** A check is also critical before its first result, without output. Neither that nor maintenance is a failure. */
-export function hasFailed({
-  CheckID,
-  Output,
-  Status,
-}: {
-  CheckID?: unknown;
-  Output?: unknown;
-  Status?: unknown;
-}): boolean {
-  return Status === 'critical' && Output !== '' && !/^_(service|node)_maintenance/.test(String(CheckID));
 }

@@ -175,6 +175,9 @@ export const PlacedService = struct(
     gateway: optional(
       text('The gateway that delivered the last registration, and may deliver the first heartbeat.'),
     ),
+    sharesId: optional(
+      bool('Another host may have succeeded it, so it is removed once it has long been critical.'),
+    ),
   },
 );
 export type PlacedService = Static<typeof PlacedService>;

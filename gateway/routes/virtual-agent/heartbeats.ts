@@ -35,6 +35,8 @@ interface Route {
   readonly deaths: number;
   /** The generation that a floating service's agent has yet to confirm, or 0. Undefined for an agent's own service. */
   generation: number | undefined;
+  /** The stored ID, if it is not the requested one. */
+  readonly id?: string | undefined;
   /** A monotonic time before the leader was asked. */
   readonly namedMs: number;
 }
@@ -89,6 +91,7 @@ export class Heartbeats {
       const placed = value as Placed;
       for (const id of placed.Checks)
         this.#remember(keyOf(request, { kind: 'check', id }), this.#routeTo(placed, this.#nowMs()));
+      for (const id of placed.Shared ?? []) this.#routes.delete(keyOf(request, { kind: 'check', id }));
     }
     return { ...response, headers: withoutHeaders(response.headers, INTERNAL) };
   }
@@ -144,7 +147,7 @@ export class Heartbeats {
       ...(poller.isDegraded() && { isLeaderless: true }),
     }).catch((error: unknown) => (error instanceof ConsulError ? undefined : Promise.reject(error)));
     if (reply === undefined || (await isLeadershipLost(reply))) return undefined;
-    const agents = directionIn(reply)?.Agents;
+    const { Agents: agents, ID } = directionIn(reply) ?? {};
     if (agents === undefined) {
       this.#routes.delete(key);
       return reply;
@@ -153,7 +156,7 @@ export class Heartbeats {
     for (const agent of agents) {
       if (agent.Generation === undefined && nodeNamed(this.#context, agent.Name) === undefined)
         await poller.refresh();
-      const route = this.#routeTo(agent, askedMs);
+      const route = { ...this.#routeTo(agent, askedMs), id: ID };
       const delivered = await this.#deliver(request, route);
       if (agent.Generation !== undefined && (delivered === undefined || delivered.status === 404))
         throw pending(subject);
@@ -171,8 +174,9 @@ export class Heartbeats {
   }
 
   /** @returns undefined if the agent did not get it @throws ConsulError if that is unknown, and no relay can tell */
-  async #deliver(request: PoolRequest, route: Route): Promise<UpstreamResponse | undefined> {
-    const { generation, node } = route;
+  async #deliver(given: PoolRequest, route: Route): Promise<UpstreamResponse | undefined> {
+    const { generation, id, node } = route;
+    const request = id === undefined ? given : { ...given, target: withId(given.target, id) };
     const headers = generation
       ? [...request.headers, GENERATION_HEADER, `${generation}`]
       : withoutGeneration(request.headers);
@@ -214,6 +218,14 @@ export class Heartbeats {
 function keyOf(request: PoolRequest, { id, kind }: Subject): string {
   const token = tokenOf(request.target, request.headers);
   return `${kind} ${callerOf(request)} ${token.length} ${token}${id}`;
+}
+
+/** @param target `/v1/agent/KIND/VERB/ID`, with or without a query */
+function withId(target: string, id: string): string {
+  return target.replace(
+    /^((?:\/[^/?]*){4}\/)[^?]*/,
+    (_, start: string) => start + encodeURIComponent(id.toWellFormed()),
+  );
 }
 
 function pending(subject: Subject): ConsulError {

@@ -29,6 +29,7 @@ import { REFUSAL_MAX_AGE_MS } from '../../rpc/optional-call.ts';
 import { levelRaised } from '../../server/level-gate.ts';
 import { Harness, readHandler } from '../../server/testing/harness.ts';
 import { check, healthArgs, registration, service } from '../../server/testing/samples.ts';
+import { decided } from '../../server/virtual-agent/command.ts';
 import { isSuccessor } from '../../state/table-indexes.ts';
 import { MIN_PLACEMENTS } from '../local/local-state.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
@@ -455,4 +456,17 @@ it('an instance without an address is host-bound only if it has a port, a socket
   await settle();
   const { value } = await backend.read(floatingHostBound, {}, {});
   expect(value.map(({ ID }) => ID).sort()).toEqual(['check', 'port', 'socket']);
+});
+
+it('removes an instance that shares its ID once it has been critical for 72 hours', async () => {
+  harness.raiseLevel();
+  for (const ID of ['web', 'other'])
+    await n1.previousRelease.place(CALLER, web({ ID, Checks: [ttl({ CheckID: ID })] }), FLOATING);
+  harness.apply(
+    decided({ drops: [], outcome: { warnings: [] }, shared: [{ serviceId: 'web', item: 'service web' }] }),
+  );
+  await env.clock.advanceAsync(71 * 3_600_000);
+  expect(catalog()).toHaveLength(2);
+  await env.clock.advanceAsync(2 * 3_600_000);
+  expect(catalog()).toEqual(['n1 other=critical']);
 });

@@ -40,6 +40,7 @@ export interface LocalPlacement {
   readonly generation: number;
   /** See `PlacedService`. */
   readonly since: number;
+  readonly sharesId?: boolean;
 }
 
 export interface CheckRecord {

@@ -9,6 +9,8 @@ import type { LocalState } from '../local/local-state.ts';
 
 /** A failure on a machine without an agent cannot be confirmed, so its services stay for as long as Consul keeps a failed node. */
 const ABSENT_MACHINE_MS = 72 * 3_600_000;
+/** The default for an instance that shares its ID. Its host may have restarted at another address, and cannot deregister it. */
+const SUCCEEDED_MS = 72 * 3_600_000;
 
 export interface ServiceReaperOptions {
   readonly env: Env;
@@ -78,8 +80,12 @@ export class ServiceReaper {
   }
 
   *#candidates(): Iterable<ReapCandidate> {
-    for (const [checkId, { check, definition, criticalSinceMs }] of this.#options.state.checkRecords()) {
-      const afterMs = deregisterAfterMs((definition?.DeregisterCriticalServiceAfter ?? 0) / NS_PER_MS);
+    const { state } = this.#options;
+    for (const [checkId, { check, definition, criticalSinceMs }] of state.checkRecords()) {
+      const defaultMs = definition && state.service(check.ServiceID)?.floating?.sharesId ? SUCCEEDED_MS : 0;
+      const afterMs = deregisterAfterMs(
+        (definition?.DeregisterCriticalServiceAfter ?? 0) / NS_PER_MS || defaultMs,
+      );
       yield { checkId, serviceId: check.ServiceID, criticalSinceMs, deregisterAfterMs: afterMs };
     }
   }

@@ -84,7 +84,7 @@ export async function readInstance(request: HttpRequest, id: string, read: Insta
     if (direction === undefined) return replyOf(outcome);
     if (direction.Agents.every(({ Generation }) => Generation === undefined))
       return directionReply({ ...direction, Agents: direction.Agents.slice(0, 1) });
-    const instance = await floatingInstance(request, id, read);
+    const instance = await floatingInstance(request, direction.ID ?? id, read);
     if (instance !== null) return read.show(instance);
   }
   throw new ConsulError('refused', 503, unavailableText(subjectOf(subject)));

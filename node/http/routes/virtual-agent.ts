@@ -11,6 +11,7 @@ import {
   GatewayView,
   PLACED_HEADER,
   RETRY_AFTER,
+  STORED_ID_HEADER,
   UPGRADE_SERVERS,
   VIRTUAL_HEADER,
 } from '../../../shared/http/virtual-agent.ts';
@@ -62,9 +63,9 @@ export function writeFloating(
 /** Without a leader, any server can name an agent, which then confirms it. Only a leader can deny the ID. */
 export async function locate(
   request: HttpRequest,
-  subject: Omit<VirtualLookup, 'selection'>,
+  subject: Omit<VirtualLookup, 'caller' | 'selection'>,
 ): Promise<VirtualOutcome> {
-  const lookup = { ...subject, selection: selectionOf(request) };
+  const lookup = { ...subject, caller: request.callerAddress, selection: selectionOf(request) };
   const { value } = await readAtServers(request, virtualAgentLocate, lookup);
   if (value.direction !== undefined || !lookup.selection.isLeaderless) return value;
   return (await readAtServers(request, virtualAgentLocate, lookup, { consistency: 'default' })).value;
@@ -88,8 +89,9 @@ export function readAtServers<Args, Result>(
   return request.context.dependencies.backend.read(endpoint, args, call).catch(explainLevel);
 }
 
-export function replyOf({ direction, placed, refusal, warnings }: VirtualOutcome): Reply {
-  const headers = warningHeaders(warnings);
+export function replyOf({ direction, placed, refusal, storedId, warnings }: VirtualOutcome): Reply {
+  const stored = storedId === undefined ? [] : [STORED_ID_HEADER, encodeURI(storedId.toWellFormed())];
+  const headers = [...warningHeaders(warnings), ...stored];
   if (refusal !== undefined) {
     const error = new ConsulError(refusal.code, refusal.status, refusal.text);
     return errorReply(error, [
@@ -135,7 +137,10 @@ async function write(request: HttpRequest, change: InstanceChange, selection: Se
   });
   if (own !== undefined) await dependencies.agent.placementChanged(own);
   // Only a gateway has a use for the route of heartbeats.
-  return replyOf({ ...outcome, ...(placed?.Checks.length && !selection.isDirect && { placed }) });
+  return replyOf({
+    ...outcome,
+    ...(placed && (placed.Checks.length > 0 || placed.Shared) && !selection.isDirect && { placed }),
+  });
 }
 
 function selectionOf(request: HttpRequest): Selection {

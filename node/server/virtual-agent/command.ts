@@ -19,11 +19,18 @@ import {
   deregisterFloating,
   patchFloating,
   placeFloating,
+  shareId,
 } from '../../state/floating/floating.ts';
+import type { Origin } from '../../state/records.ts';
 import { logCommand } from '../commands/commands.ts';
 
 export type FloatingWrite =
-  | { readonly kind: 'register'; readonly registration: FloatingRegistration; readonly gateway: string }
+  | {
+      readonly kind: 'register';
+      readonly registration: FloatingRegistration;
+      readonly gateway: string;
+      readonly origin?: Omit<Origin, 'index'>;
+    }
   | { readonly kind: 'patch'; readonly update: ServiceUpdate }
   | { readonly kind: 'checks'; readonly wanted: FloatingCheckChange }
   | { readonly kind: 'deregister'; readonly request: FloatingDeregistration };
@@ -39,6 +46,10 @@ export interface Drop {
 export interface Decision {
   readonly write?: FloatingWrite;
   readonly drops: readonly Drop[];
+  /** The floating services that the write replaces, although they have other IDs. */
+  readonly retired?: readonly string[];
+  /** The floating services that share an ID from now on. See `shareId`. */
+  readonly shared?: readonly { readonly serviceId: string; readonly item: string }[];
   /** Stored under the request's idempotency key, for a retry. */
   readonly outcome: VirtualOutcome;
 }
@@ -49,7 +60,7 @@ export interface Applied extends VirtualOutcome {
 
 export const decided = logCommand(
   ['virtual-agent', 11],
-  function* (change, { drops, outcome, write }: Decision): Steps<Applied> {
+  function* (change, { drops, outcome, retired = [], shared = [], write }: Decision): Steps<Applied> {
     for (const drop of drops) {
       const request = deregistrationOf(drop);
       // A move that was logged in between may have put a floating service in its place.
@@ -57,6 +68,8 @@ export const decided = logCommand(
         yield* deregister(change, request);
     }
     if (write !== undefined) apply(change, write);
+    for (const id of retired) deregisterFloating(change, { id, generation: 0, release: false });
+    for (const { item, serviceId } of shared) shareId(change, serviceId, item);
     return { ...outcome, index: change.index };
   },
   (tables, { drops }) => drops.some((drop) => isBulkRemoval(tables, deregistrationOf(drop))),
@@ -75,9 +88,7 @@ function deregistrationOf({ id, isFinal, kind, node }: Drop) {
 function apply(change: Change, write: FloatingWrite): void {
   switch (write.kind) {
     case 'register':
-      return void placeFloating({ ...change, admitsMetaKeys: true }, write.registration, {
-        gateway: write.gateway,
-      });
+      return void placeFloating({ ...change, admitsMetaKeys: true }, write.registration, write);
     case 'patch':
       return void patchFloating(change, write.update);
     case 'checks': {

@@ -1,11 +1,11 @@
 /** Collects the facts about an ID from the tables, from gossip and from the gateway. `resolve.ts` decides what follows. */
 
 import { agentKey } from '../../../shared/http/virtual-agent.ts';
-import { hasFailed } from '../../../shared/instances/ambiguous-writes.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import { itemKey } from '../../../shared/model/final-removals.ts';
 import { mayReturn } from '../../../shared/model/floating.ts';
-import { GOSSIP_CHECK_ID } from '../../../shared/model/instance-state.ts';
+import { VIA } from '../../../shared/model/history.ts';
+import { GOSSIP_CHECK_ID, SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
 import {
   authorizationError,
   type Caller,
@@ -17,11 +17,12 @@ import {
 import type { Selection } from '../../rpc/virtual-agent-messages.ts';
 import { departuresOf } from '../../state/catalog/absent-items.ts';
 import { CRITICAL, SERF_HEALTH } from '../../state/catalog/checks.ts';
-import { currentParts, isLeftBehind, placedHere } from '../../state/catalog/floating-records.ts';
-import { compoundKey, keysUnder, nameKey } from '../../state/collections/byte-text.ts';
+import { isLeftBehind, placedHere } from '../../state/catalog/floating-records.ts';
+import { compoundKey, keysFrom, keysUnder, nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import type { Agents } from './agents.ts';
-import type { Copy, Question } from './resolve.ts';
+import { derivedId, shares } from './identity.ts';
+import type { Copy, Question } from './question.ts';
 
 export interface Sources {
   readonly tables: Tables;
@@ -31,15 +32,47 @@ export interface Sources {
   readonly nowMs: number;
 }
 
-type Subject = Pick<Question, 'action' | 'id' | 'kind'>;
+type Subject = Pick<Question, 'action' | 'id' | 'isExact' | 'kind'>;
 type Found = Omit<Copy, 'denial' | 'isExcluded' | 'isNodeVisible' | 'isVisible'>;
 
-/** The copies that have exactly this ID, because agents distinguish case. Omits external nodes, which no agent call can change. */
-export function copiesOf(sources: Sources, subject: Subject): Copy[] {
+/** @param address see `CallOptions.callerAddress` @param hasRead the request shows that its caller has read the instance */
+export function questionAbout(
+  { nowMs, selection, tables }: Sources,
+  { action, id, kind }: Pick<Question, 'action' | 'id' | 'kind'>,
+  address: string,
+  hasRead: boolean,
+): Question {
+  const plain = action === 'register' ? undefined : plainId(tables, { id, kind });
+  const { assignedNode, isDirect, named } = selection;
+  const isExact =
+    hasRead || plain !== undefined || isDirect === true || (assignedNode ?? named) !== undefined;
+  return { action, id: plain ?? id, kind, isExact, caller: address.split(VIA)[0] ?? '', nowMs };
+}
+
+/** Which of the derived IDs a request may mean: those that this caller has registered, and those with these suffixes. */
+interface Likely {
+  readonly caller?: string;
+  readonly suffixes: readonly string[];
+}
+
+const MAX_OTHERS = 16;
+
+export function copiesFor(sources: Sources, question: Question): Copy[] {
+  const { caller, registration } = question;
+  return copiesOf(
+    sources,
+    question,
+    registration ? { suffixes: [registration.Address] } : { caller, suffixes: [caller] },
+  );
+}
+
+/** The copies that have or share exactly this ID, because agents distinguish case. Omits external nodes, which no agent call can change. */
+export function copiesOf(sources: Sources, subject: Subject, likely: Likely): Copy[] {
   const { assignedNode, isDirect, named } = sources.selection;
   const floating = floatingCopy(sources.tables, subject);
   const found = [
     ...floating,
+    ...(subject.isExact ? [] : derivedCopies(sources.tables, subject, likely)),
     ...(isDirect ? [] : [...ownCopies(sources, subject), ...departedCopies(sources, subject)]),
   ];
   return found.flatMap((copy): Copy | [] => {
@@ -58,25 +91,64 @@ export function copiesOf(sources: Sources, subject: Subject): Copy[] {
   });
 }
 
-function floatingCopy(tables: Tables, { id, kind }: Subject): Found[] {
-  const record = (kind === 'service' ? tables.floatingByService : tables.floatingByCheck).get(nameKey(id));
-  const part =
-    record &&
-    currentParts(tables, record).find(({ checks, service }) =>
-      kind === 'service' ? service.ID === id : checks.some(({ check }) => check.CheckID === id),
-    );
+function floatingCopy(tables: Tables, { id, kind }: Pick<Subject, 'id' | 'kind'>): Found[] {
+  const record = indexOf(tables, kind).get(nameKey(id));
+  const part = record?.parts.find(({ checks, service }) =>
+    kind === 'service' ? service.ID === id : checks.some(({ check }) => check.CheckID === id),
+  );
   if (record === undefined || part === undefined) return [];
   const { checks, service } = part;
-  const isFailed = checks.some(({ check }) => hasFailed(check));
+  const { node, origin } = record;
+  const hasCheck = checks.some(({ definition }) => definition !== null);
   return [
     {
-      node: record.node,
+      id,
+      node,
       state: 'floating',
       instance: instanceOf(service),
       address: service.Address,
-      hasFailed: isFailed,
+      hasCheck,
+      origin,
     },
   ];
+}
+
+/** A whole fleet may share an ID. A request needs only the instances that it may mean, and a few others to name. */
+function derivedCopies(tables: Tables, subject: Subject, { caller, suffixes }: Likely): Found[] {
+  const { action, id, kind } = subject;
+  const sharing = (ids: Iterable<string>) =>
+    [...ids]
+      .flatMap((stored) => floatingCopy(tables, { id: stored, kind }))
+      .filter((copy) => shares(copy, subject));
+  const ids = new Set(suffixes.map((suffix) => derivedId(id, suffix)));
+  if (action === 'heartbeat' && sharing(ids).length > 0) return sharing(ids);
+  const prefix = `${id}@`;
+  let others = 0;
+  indexOf(tables, kind).scan(keysFrom(nameKey(prefix)), ({ origin, parts }) => {
+    if ((caller === undefined || origin?.caller !== caller) && ++others > MAX_OTHERS)
+      return action !== 'register';
+    for (const { checks, service } of parts)
+      for (const stored of kind === 'service' ? [service.ID] : checks.map(({ check }) => check.CheckID))
+        if (stored.startsWith(prefix)) ids.add(stored);
+    return true;
+  });
+  return sharing(ids);
+}
+
+/** The ID that the first of several hosts' instances is stored under, if this is its derived form. */
+function plainId(tables: Tables, { id, kind }: Pick<Subject, 'id' | 'kind'>): string | undefined {
+  const plain = id.slice(0, Math.max(0, id.lastIndexOf('@')));
+  if (plain === '' || indexOf(tables, kind).get(nameKey(id)) !== undefined) return undefined;
+  const [first] = floatingCopy(tables, { id: plain, kind });
+  const isIts =
+    first &&
+    shares(first, { id: plain, kind }) &&
+    derivedId(plain, first.address || first.instance.ID) === id;
+  return isIts ? plain : undefined;
+}
+
+export function indexOf(tables: Tables, kind: Subject['kind']): Tables['floatingByService'] {
+  return kind === 'service' ? tables.floatingByService : tables.floatingByCheck;
 }
 
 function ownCopies(sources: Sources, { id, kind }: Subject): Found[] {
@@ -101,11 +173,12 @@ function ownCopies(sources: Sources, { id, kind }: Subject): Found[] {
     const state = placement ? 'floating' : isMigrated ? 'migrated' : agentState(sources, node.node.Node);
     if (state === undefined) return [];
     return {
+      id,
       node: node.node.Node,
       state,
       instance: instanceOf(entry?.service),
       address: entry?.service.Address || node.node.Address,
-      hasFailed: [...(entry?.checks ?? []), ...node.checks].some(hasFailed),
+      hasCheck: (entry?.checks ?? []).some(({ CheckID }) => !CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)),
     };
   });
 }
@@ -125,6 +198,7 @@ function departedCopies({ agents, nowMs, tables }: Sources, { id, kind }: Subjec
   return departuresOf(tables, itemKey(kind, id)).map((departure) => {
     const { Address, ID, IsNodeAddress, IsShared, LeftMs, Node, Port, Service } = departure;
     return {
+      id,
       node: Node,
       state: 'left',
       instance: { ID, Service, Address: IsNodeAddress ? '' : Address, Port },

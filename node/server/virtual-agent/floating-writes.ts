@@ -35,14 +35,14 @@ import { SCRIPTS_TAG } from '../../rpc/server-members.ts';
 import type { InstanceChange, VirtualWrite } from '../../rpc/virtual-agent-messages.ts';
 import { currentParts } from '../../state/catalog/floating-records.ts';
 import { keysUnder, nameKey } from '../../state/collections/byte-text.ts';
-import type { FloatingRecord } from '../../state/records.ts';
+import type { FloatingRecord, Origin } from '../../state/records.ts';
 import type { Tables } from '../../state/tables.ts';
 import { admitPatch, admittedCheckChange, admittedRegistration } from '../endpoints/floating.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { floatingAdmission } from '../meta-key-admission.ts';
 import type { Agents } from './agents.ts';
 import type { FloatingWrite } from './command.ts';
-import type { Copy } from './resolve.ts';
+import type { Copy } from './question.ts';
 
 export interface WriteSources {
   readonly tables: Tables;
@@ -68,6 +68,7 @@ export function prepareRegistration(
   sources: WriteSources,
   request: VirtualWrite,
   change: Change<'register'>,
+  origin: Omit<Origin, 'index'> | undefined,
 ): Prepared {
   const { agents, context, tables } = sources;
   const { cas, definition, isRestored } = change;
@@ -102,7 +103,10 @@ export function prepareRegistration(
   const warnings = mistakesOf(definition, cas === undefined ? former?.Address : undefined).map(
     ({ Text }) => Text,
   );
-  return { write: { kind: 'register', registration, gateway: request.gateway }, warnings };
+  return {
+    write: { kind: 'register', registration, gateway: request.gateway, ...(origin && { origin }) },
+    warnings,
+  };
 }
 
 /** For a floating service that exists. @throws ConsulError */

@@ -5,7 +5,8 @@ import { type Direction, subjectOf } from '../../../shared/http/virtual-agent.ts
 import type { VirtualOutcome } from '../../rpc/virtual-agent-messages.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
-import type { Meant, Question } from './resolve.ts';
+import type { Question } from './question.ts';
+import type { Meant } from './resolve.ts';
 
 export function refusalOf(
   { code, message, status }: ConsulError,
@@ -16,11 +17,16 @@ export function refusalOf(
 }
 
 /** The agents' own copies come first, because an agent may still refuse what the leader has accepted. */
-export function directionOf(tables: Tables, question: Question, { agents, floating }: Meant): Direction {
+export function directionOf(
+  tables: Tables,
+  question: Pick<Question, 'id' | 'kind'>,
+  { agents, floating, id }: Meant,
+): Direction {
   const record = floating && tables.floatingByService.get(nameKey(floating.instance.ID));
   const assigned = record ? [{ Name: record.node, Generation: record.generation }] : [];
   return {
     Agents: [...agents.map(({ node }) => ({ Name: node })), ...assigned],
     Subject: subjectOf(question),
+    ...(id !== question.id && { ID: id }),
   };
 }

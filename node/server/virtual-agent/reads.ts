@@ -8,7 +8,7 @@ import type { VirtualLookup, VirtualOutcome } from '../../rpc/virtual-agent-mess
 import { placedHere } from '../../state/catalog/floating-records.ts';
 import { compoundKey, keysUnder, nameKey } from '../../state/collections/byte-text.ts';
 import { LEADER_ONLY, type LiveRead, live } from '../local-endpoints.ts';
-import { copiesOf } from './copies.ts';
+import { copiesFor, questionAbout } from './copies.ts';
 import { directionOf, refusalOf } from './outcomes.ts';
 import { resolve } from './resolve.ts';
 import type { VirtualAgentParts } from './writes.ts';
@@ -33,13 +33,11 @@ function locate(
   caller: Caller,
 ): VirtualOutcome {
   const [tables, nowMs] = [current(), context.env.clock.nowMs()];
-  const question = { ...lookup, caller: '', nowMs };
-  const resolution = resolve(
-    question,
-    copiesOf({ agents, caller, nowMs, selection: lookup.selection, tables }, lookup),
-  );
+  const sources = { agents, caller, nowMs, selection: lookup.selection, tables };
+  const question = questionAbout(sources, lookup, lookup.caller, false);
+  const resolution = resolve(question, copiesFor(sources, question));
   if (resolution.kind === 'refused') return refusalOf(resolution.error, [], resolution.isBrief);
-  const direction = directionOf(tables, question, resolution);
+  const direction = directionOf(tables, lookup, resolution);
   if (direction.Agents.length === 0) return refusalOf(unknownId(lookup.kind, lookup.id), resolution.warnings);
   return { direction, warnings: [...resolution.warnings] };
 }

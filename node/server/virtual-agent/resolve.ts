@@ -15,72 +15,29 @@ import {
   type Candidate,
   type Explanation,
   NAME_THE_AGENT,
-  replacementRefusal,
   sharedId,
   takenCheckId,
 } from '../../../shared/instances/ambiguous-writes.ts';
-import { machineAt } from '../../../shared/instances/machine-checks.ts';
 import { floatingRefusal, isOtherHost } from '../../../shared/instances/mistakes.ts';
-import type { ItemKind } from '../../../shared/model/final-removals.ts';
-import type { HeldInstance } from '../../../shared/model/floating.ts';
-import type { Mistake } from '../../../shared/model/instance-definition.ts';
-
-export interface Question {
-  /** `change` is maintenance, or adding a check to a service. `heartbeat` includes rechecks. */
-  readonly action: 'register' | 'patch' | 'change' | 'remove' | 'heartbeat' | 'read';
-  readonly kind: ItemKind;
-  readonly id: string;
-  /** The caller's address, or '' if it is unknown. */
-  readonly caller: string;
-  readonly nowMs: number;
-  readonly registration?: Registration | undefined;
-  /** The check IDs that the request gives to a service, or to a node if `serviceId` is empty, each with its present holders. */
-  readonly claims?: readonly { id: string; serviceId: string; holders: readonly Copy[] }[] | undefined;
-}
-
-export interface Registration extends HeldInstance {
-  readonly Service: string;
-  /** The caller has chosen the ID, or has read the instance that it replaces. */
-  readonly isChosen: boolean;
-  /** The ways in which it would newly describe the wrong machine if it floated. */
-  readonly mistakes: readonly Mistake[];
-}
-
-/** One place at which the ID is. */
-export interface Copy {
-  readonly node: string;
-  /**
-   * - `floating`: the cluster has it, and has assigned it to the node.
-   * - `live`, `unreachable`, `outside`: a live agent has it, which the gateway reaches, has failed to reach, or does not use.
-   * - `dead`, `left`: an absent agent has it, and would bring it back.
-   * - `migrated`: the catalog's copy of an instance that stayed in Consul.
-   */
-  readonly state: 'floating' | 'live' | 'unreachable' | 'outside' | 'dead' | 'left' | 'migrated';
-  /** The service, or that of the check. Empty for a check of a node. */
-  readonly instance: HeldInstance & { readonly Service: string };
-  /** The instance's address, or else that of its own agent. */
-  readonly address: string;
-  /** Why the caller may not make this request about it. */
-  readonly denial?: ConsulError | undefined;
-  readonly isVisible: boolean;
-  readonly isNodeVisible: boolean;
-  /** The caller has selected another copy. */
-  readonly isExcluded?: boolean;
-  readonly hasFailed?: boolean;
-  /** Set for `left`. `isMember` means that gossip still knows the agent. */
-  readonly departure?: { leftMs: number; isShared: boolean; mayReturn: boolean; isMember: boolean };
-}
+import { quoted } from '../../../shared/instances/passwords.ts';
+import { type Identity, identify } from './identity.ts';
+import { type Copy, inState, isAnyHost, isSameInstance, type Question } from './question.ts';
 
 export type Resolution = Meant | Refused;
 
 /** Nothing has the ID if `floating`, `agents` and `dropped` are all empty. */
 export interface Meant {
   readonly kind: 'meant';
+  /** The stored ID. */
+  readonly id: string;
   readonly floating: Copy | undefined;
   /** The live agents' own copies. There is more than one copy only if all are of the same instance. */
   readonly agents: readonly Copy[];
   /** The copies that no agent can change now, and that the write ends instead. */
   readonly dropped: readonly (Copy & { readonly isFinal: boolean })[];
+  /** See `Identity`. */
+  readonly retired: readonly Copy[];
+  readonly namesakes: readonly Copy[];
   readonly warnings: readonly string[];
 }
 
@@ -91,17 +48,22 @@ interface Refused {
   readonly isBrief?: true;
 }
 
-/** Every host has these addresses, so they identify none. */
-const ANY_HOST = /^(?:|localhost|127\.[\d.]+|0\.0\.0\.0|::1?)$/i;
-/** A host's shutdown hooks run within this time. Until then, its caller's address may be that of a proxy on another host. */
-const SHUTDOWN_MS = 10 * 60_000;
 /** As long as a crashed agent's instances stay in the catalog by default. */
 const ABSENCE_MS = 72 * 3_600_000;
 const FORGET_THE_LEFT = 'If it has moved, deregister it once with the name of the agent that has left.';
 
 export function resolve(question: Question, all: readonly Copy[]): Resolution {
   // Other teams' copies are not the caller's, and do not get in its way.
-  const own = all.filter(({ denial, isExcluded }) => denial === undefined && !isExcluded);
+  const usable = all.filter(({ denial, isExcluded }) => denial === undefined && !isExcluded);
+  const identity = identify(
+    question,
+    usable,
+    all.filter(({ denial }) => denial !== undefined),
+    rivalsIn(question, usable),
+  );
+  if (identity instanceof ConsulError) return { kind: 'refused', error: identity };
+
+  const { copies: own, id, namesakes = [], retired = [] } = identity;
   const held = inState(
     own,
     'floating',
@@ -109,30 +71,57 @@ export function resolve(question: Question, all: readonly Copy[]): Resolution {
     'unreachable',
     ...(question.action === 'heartbeat' ? [] : ['dead' as const]),
   );
-  const error =
-    takenCheck(question) ??
-    (held.length === 0 ? withoutOwnCopy(question, all) : ambiguity(question, held, own)) ??
-    protectedInstance(question, held);
-  if (error !== undefined) return { kind: 'refused', error };
-
   const [floating] = inState(held, 'floating');
   const agents = inState(held, 'live');
+  const error =
+    (held.length === 0
+      ? withoutOwnCopy(
+          question,
+          all.filter((copy) => copy.id === id),
+        )
+      : ambiguity(question, held, own)) ??
+    (isNomadsOwn(question, held) ? unknownNomadId(question.kind, id) : undefined) ??
+    takenCheck(question, agents.length > 0) ??
+    erasedAddress(question, floating);
+  if (error !== undefined) return { kind: 'refused', error };
+
   const refusal = unavailability(question, held, own, floating !== undefined || agents.length > 0);
   if (refusal !== undefined) return refusal;
-  const dropped = droppedCopies(question, held, own);
-  return { kind: 'meant', floating, agents, dropped, warnings: warningsOf(question, held, own, dropped) };
+  const dropped = droppedCopies(question, held, identity);
+  return {
+    kind: 'meant',
+    id,
+    floating,
+    agents,
+    dropped,
+    retired,
+    namesakes,
+    warnings: warningsOf(question, held, own, dropped),
+  };
 }
 
-/** A check ID that another service has is refused, unless the claimant has it too. */
-function takenCheck({ claims = [] }: Question): ConsulError | undefined {
+/** An agent would take the check from its holder, and cannot store it under a derived ID. */
+function takenCheck({ claims = [] }: Question, isAgentLocal: boolean): ConsulError | undefined {
   for (const { holders, id, serviceId } of claims) {
+    if (!isAgentLocal && serviceId !== '') continue;
     const present = inState(holders, 'floating', 'live', 'unreachable', 'dead').filter(
-      ({ isVisible }) => isVisible,
+      (copy) => copy.isVisible && copy.id === id,
     );
     const isOwn = present.some(({ instance }) => instance.ID.toLowerCase() === serviceId.toLowerCase());
     if (present.length > 0 && !isOwn) return ambiguous(takenCheckId(id), present);
   }
   return undefined;
+}
+
+/** The instance would resolve to whichever agent has it. A caller that has read it means that. */
+function erasedAddress(
+  { isExact, registration }: Question,
+  floating: Copy | undefined,
+): ConsulError | undefined {
+  if (isExact || registration?.Address !== '' || !floating?.address) return undefined;
+  return badRequest(
+    `The registration would remove the address ${quoted(floating.address)}, because it replaces every field. Set Address, or change only some fields with PATCH /v1/agent/service/ID. ${NOTHING_CHANGED}`,
+  );
 }
 
 function withoutOwnCopy(question: Question, all: readonly Copy[]): ConsulError | undefined {
@@ -155,7 +144,8 @@ function ambiguity(question: Question, held: readonly Copy[], own: readonly Copy
   const { action, id, kind } = question;
   if (action === 'read' || isNomadsOwn(question, held)) return undefined;
   // A registration says which instance it means, and a heartbeat is soon repeated.
-  const rivals = action === 'register' || action === 'heartbeat' ? [] : rivalsOf(question, held, own);
+  const absent = action === 'register' || action === 'heartbeat' ? [] : rivalsIn(question, own);
+  const rivals = absent.filter((copy) => !held.some((each) => isSameInstance(each, copy)));
   const candidates = [...held, ...rivals];
   if (!areDistinct(candidates.map(candidateOf))) return undefined;
   const remedy = rivals.length > 0 ? `${NAME_THE_AGENT} ${FORGET_THE_LEFT}` : NAME_THE_AGENT;
@@ -163,28 +153,11 @@ function ambiguity(question: Question, held: readonly Copy[], own: readonly Copy
 }
 
 /** The departed agents' instances that a write may be meant for. They cease to count with time, because a service may have moved for good. */
-function rivalsOf({ caller, nowMs }: Question, held: readonly Copy[], own: readonly Copy[]): Copy[] {
-  const machine = ANY_HOST.test(caller) ? undefined : machineAt(caller);
-  const isCallers = ({ address }: Copy) => machine !== undefined && machineAt(address) === machine;
-  return inState(own, 'left').filter((copy) => {
-    const limitMs = held.some(isCallers) && !isCallers(copy) ? SHUTDOWN_MS : ABSENCE_MS;
-    const { leftMs = 0, mayReturn } = copy.departure ?? {};
-    return mayReturn && nowMs - leftMs < limitMs && !held.some((each) => isSameInstance(each, copy));
-  });
+function rivalsIn({ nowMs }: Question, own: readonly Copy[]): Copy[] {
+  return own.filter(({ departure }) => departure?.mayReturn && nowMs - departure.leftMs < ABSENCE_MS);
 }
 
-/** Nomad's own instances are hidden from a gateway's callers, and a default ID does not replace another host that is healthy. */
-function protectedInstance(question: Question, held: readonly Copy[]): ConsulError | undefined {
-  const { id, kind, registration } = question;
-  if (isNomadsOwn(question, held)) return unknownNomadId(kind, id);
-  if (registration === undefined || registration.isChosen) return undefined;
-  const healthy = held.find(
-    ({ address, hasFailed, state }) =>
-      state !== 'dead' && !hasFailed && isOtherHost(address, registration.Address),
-  );
-  return healthy && new ConsulError('conflict', 409, replacementRefusal(id, healthy.address));
-}
-
+/** Nomad's own instances are hidden from a gateway's callers. */
 function isNomadsOwn({ action }: Question, held: readonly Copy[]): boolean {
   return (
     action === 'remove' &&
@@ -227,7 +200,7 @@ function unavailability(
 function droppedCopies(
   { action, registration }: Question,
   held: readonly Copy[],
-  own: readonly Copy[],
+  { copies: own, isChosen }: Identity,
 ): Meant['dropped'] {
   if (action === 'heartbeat' || action === 'read') return [];
   const [left, migrated] = [inState(own, 'left'), inState(own, 'migrated')];
@@ -236,13 +209,13 @@ function droppedCopies(
     copies.map((copy) => ({ ...copy, isFinal: copy.state !== 'migrated' }));
   if (registration !== undefined) {
     const isSameHost = ({ address }: Copy) =>
-      !ANY_HOST.test(address) &&
+      !isAnyHost(address) &&
       !isOtherHost(address, registration.Address || address) &&
       registration.Address !== '';
     // Several hosts have had a shared ID, so it names none of them.
     const isReplaced = (copy: Copy) =>
       isSameHost(copy) ||
-      (registration.isChosen && !copy.departure?.isShared && inState(held, 'live').length === 0);
+      (isChosen === true && !copy.departure?.isShared && inState(held, 'live').length === 0);
     return [
       ...absent.flatMap((copy) =>
         isReplaced(copy) || copy.state === 'dead' ? { ...copy, isFinal: isReplaced(copy) } : [],
@@ -291,19 +264,6 @@ function warningsOf(
       `Agents that have left had this ID too. To deregister it there, name one in X-Proconsul-Node: ${namesOf(left)}`,
   ];
   return warnings.filter((text) => typeof text === 'string');
-}
-
-function inState(copies: readonly Copy[], ...states: readonly Copy['state'][]): Copy[] {
-  return copies.filter(({ state }) => states.includes(state));
-}
-
-function isSameInstance(
-  a: Pick<Copy, 'address' | 'instance'>,
-  b: Pick<Copy, 'address' | 'instance'>,
-): boolean {
-  const isSamePlace =
-    a.address.toLowerCase() === b.address.toLowerCase() && a.instance.Port === b.instance.Port;
-  return a.instance.Service === b.instance.Service && isSamePlace && !ANY_HOST.test(a.address);
 }
 
 function ambiguous(explanation: Explanation, copies: readonly Copy[]): ConsulError {

@@ -2,15 +2,9 @@
 
 import { ConsulError, SERVICE_MODIFIED, serviceModified, unknownId } from '../../../shared/errors.ts';
 import { agentKey, type Placed } from '../../../shared/http/virtual-agent.ts';
-import { identifiedChecks } from '../../../shared/instances/canonical-definition.ts';
-import { mayReferToMachine } from '../../../shared/instances/mistakes.ts';
-import { newMistakes } from '../../../shared/instances/right-machine.ts';
-import { checksOf } from '../../../shared/model/definitions.ts';
-import { VIA } from '../../../shared/model/history.ts';
+import { itemKey } from '../../../shared/model/final-removals.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { prepareCheck } from '../../definitions/prepare.ts';
-import { serviceIdOf } from '../../definitions/registration.ts';
-import { sidecarIdOf } from '../../definitions/sidecar.ts';
 import { virtualAgentWrite } from '../../rpc/endpoints.ts';
 import { REJECTED_TOKEN_TAG, SYNC_REFUSED_TAG } from '../../rpc/server-members.ts';
 import type { InstanceChange, VirtualOutcome, VirtualWrite } from '../../rpc/virtual-agent-messages.ts';
@@ -23,10 +17,9 @@ import { withoutOtherTokens } from '../floating-hosts.ts';
 import { hasTtl } from '../leader/floating/check-tasks.ts';
 import type { FloatingCoordinator } from '../leader/floating/coordinator.ts';
 import type { Commit, Requester, ServerOperation } from '../local-endpoints.ts';
-import { type Applied, type Decision, decided } from './command.ts';
-import { copiesOf, type Sources } from './copies.ts';
+import { type Applied, type Decision, decided, type FloatingWrite } from './command.ts';
+import { copiesFor, type Sources } from './copies.ts';
 import {
-  definitionOf,
   type Prepared,
   preparationAt,
   prepareChange,
@@ -34,7 +27,10 @@ import {
   type WriteSources,
 } from './floating-writes.ts';
 import { directionOf, refusalOf } from './outcomes.ts';
-import { type Copy, type Question, resolve } from './resolve.ts';
+import type { Copy, Question } from './question.ts';
+import { resolve } from './resolve.ts';
+import { withStoredIds } from './stored-ids.ts';
+import { claimsOf, mistakesIn, questionOf, subjectOfChange } from './write-question.ts';
 
 export interface VirtualAgentParts extends Pick<WriteSources, 'agents' | 'context' | 'sidecarPorts'> {
   readonly tables: () => Tables;
@@ -57,8 +53,9 @@ export function virtualAgentOperation(parts: VirtualAgentParts): ServerOperation
       const { id, kind } = subjectOfChange(change);
       const serviceId = kind === 'check' ? parts.tables().floatingByCheck.get(nameKey(id))?.id : undefined;
       const claimed = claimsOf(change).map((claim) => `check ${claim.id}`);
+      // A derived ID waits for the one that it shares.
       return [`${kind} ${id}`, ...(serviceId ? [`service ${serviceId}`] : []), ...claimed].map((key) =>
-        key.toLowerCase(),
+        key.toLowerCase().replace(/@.*/s, ''),
       );
     },
     run: (request: VirtualWrite, _, commit: Commit, requester: Requester) =>
@@ -72,7 +69,6 @@ async function write(
   commit: Commit,
   requester: Requester,
 ): Promise<VirtualOutcome> {
-  const before = placementOf(parts.tables(), request.change);
   let decision: Decision;
   try {
     decision = decide(parts, request, requester);
@@ -82,6 +78,8 @@ async function write(
     throw error;
   }
   if (decision.write === undefined && decision.drops.length === 0) return decision.outcome;
+  const serviceKey = nameKey(serviceIdIn(decision.write));
+  const before = parts.tables().floatingByService.get(serviceKey);
   const applied = await commit(decided(decision));
   if (isRefused(applied) && applied.refused === SERVICE_MODIFIED) return refusalOf(serviceModified());
   // The command's type fixes that of its result.
@@ -90,13 +88,13 @@ async function write(
   if (decision.write === undefined) return outcome;
 
   const tables = parts.tables();
-  const after = before ? tables.floating.get(nameKey(before.id)) : placementOf(tables, request.change);
+  const after = before ? tables.floating.get(nameKey(before.id)) : tables.floatingByService.get(serviceKey);
   const record = after ?? before;
   if (record === undefined) return outcome;
   const placed: Placed = {
     Name: record.node,
     Generation: after?.generation ?? index,
-    Checks: ttlChecksOf(before, after),
+    ...routesOf(before, after),
   };
   if (nameKey(record.node) !== nameKey(request.agent)) return { ...outcome, placed };
   const placement = after && withoutOtherTokens(placedService(tables, after), parts.context, requester.token);
@@ -119,91 +117,46 @@ function decide(parts: VirtualAgentParts, request: VirtualWrite, { address, call
   };
   const question = questionOf(sources, change, address);
   const isOfNode = change.kind === 'add-check' && !change.check.ServiceID;
-  const resolution = resolve(question, isOfNode ? [] : copiesOf(sources, question));
+  const resolution = resolve(question, isOfNode ? [] : copiesFor(sources, question));
   if (resolution.kind === 'refused')
     return { drops: [], outcome: refusalOf(resolution.error, [], resolution.isBrief) };
 
   const { agents, dropped, floating } = resolution;
   const warnings = [...resolution.warnings];
-  const drops = dropped.map(({ isFinal, node }) => ({ node, kind: question.kind, id: question.id, isFinal }));
+  const drops = dropped.map(({ isFinal, node }) => ({
+    node,
+    kind: question.kind,
+    id: resolution.id,
+    isFinal,
+  }));
   if (isOfNode || agents.length > 0)
     return { drops, outcome: { direction: directionOf(tables, question, resolution), warnings } };
   if (floating !== undefined && learnsOnlyByRequest(parts, request, floating))
     return { drops: [], outcome: { direction: directionOf(tables, question, resolution), warnings: [] } };
 
+  const { change: stored, sharing, storedId, origin } = withStoredIds(change, question, resolution);
   let prepared: Prepared;
-  if (change.kind === 'register') prepared = prepareRegistration(sources, request, change);
-  else if (floating !== undefined) prepared = prepareChange(sources, change, floating);
+  if (stored.kind === 'register') prepared = prepareRegistration(sources, request, stored, origin);
+  else if (floating !== undefined) prepared = prepareChange(sources, stored, floating);
   else if (question.action === 'remove' && drops.length > 0 && !('cas' in change))
     prepared = { write: undefined, warnings: [] };
   else return { drops: [], outcome: refusalOf(unknownError(sources, change, question), warnings) };
   const mistakes =
-    change.kind === 'register' && change.isRestored
-      ? mistakesIn(sources, change).map(({ Text }) => Text)
+    stored.kind === 'register' && stored.isRestored
+      ? mistakesIn(sources, stored).map(({ Text }) => Text)
       : [];
-  const outcome = { warnings: [...prepared.warnings, ...mistakes, ...warnings] };
-  return { ...(prepared.write && { write: prepared.write }), drops, outcome };
-}
-
-function questionOf(sources: Sources & WriteSources, change: InstanceChange, address: string): Question {
-  // The selection is of the caller's instance, but a check ID is taken on any agent.
-  const { pool, isDirect } = sources.selection;
-  const anywhere = { ...sources, selection: { ...(pool && { pool }) } };
-  const claims = (isDirect ? [] : claimsOf(change)).map((claim) => ({
-    ...claim,
-    holders: copiesOf(anywhere, { action: 'register', kind: 'check', id: claim.id }),
-  }));
-  const question = {
-    ...subjectOfChange(change),
-    caller: address.split(VIA)[0] ?? '',
-    nowMs: sources.nowMs,
-    claims,
+  const outcome = {
+    warnings: [...prepared.warnings, ...mistakes, ...warnings, ...sharing.warnings],
+    ...(storedId && { storedId }),
   };
-  if (change.kind !== 'register') return question;
-  const { Address = '', ID, Name, Port = 0 } = change.definition;
-  const mistakes = change.isRestored ? [] : mistakesIn(sources, change);
-  const isChosen = ID !== undefined || change.cas !== undefined;
-  return { ...question, registration: { ID: question.id, Service: Name, Address, Port, isChosen, mistakes } };
-}
-
-function mistakesIn({ agents, tables }: WriteSources, { definition }: InstanceChange & { kind: 'register' }) {
-  // Listing a large cluster's members would cost more than the registration.
-  if (!mayReferToMachine(definition)) return [];
-  const stored = tables.floating.get(nameKey(serviceIdOf(definition)));
-  return newMistakes(definition, stored && definitionOf(tables, stored), agents.machines());
-}
-
-function subjectOfChange(change: InstanceChange): Pick<Question, 'action' | 'id' | 'kind'> {
-  switch (change.kind) {
-    case 'register':
-      return { action: 'register', kind: 'service', id: serviceIdOf(change.definition) };
-    case 'patch':
-      return { action: 'patch', kind: 'service', id: change.update.id };
-    case 'deregister':
-      return { action: 'remove', kind: 'service', id: change.id };
-    case 'maintenance':
-      return { action: 'change', kind: 'service', id: change.id };
-    case 'add-check':
-      return { action: 'change', kind: 'service', id: change.check.ServiceID ?? '' };
-    case 'remove-check':
-      return { action: 'remove', kind: 'check', id: change.id };
-  }
-}
-
-function claimsOf(change: InstanceChange): { id: string; serviceId: string }[] {
-  if (change.kind === 'add-check') {
-    const { CheckID, Name = '', ServiceID = '' } = change.check;
-    return [{ id: CheckID ?? Name, serviceId: ServiceID }];
-  }
-  if (change.kind !== 'register') return [];
-  const { definition } = change;
-  const serviceId = serviceIdOf(definition);
-  return [
-    ...identifiedChecks(definition).map(({ CheckID }) => ({ id: CheckID, serviceId })),
-    ...checksOf(definition.Connect?.SidecarService ?? {}).flatMap(({ CheckID }) =>
-      CheckID ? { id: CheckID, serviceId: sidecarIdOf(serviceId) } : [],
-    ),
-  ];
+  const { retired, shared } = sharing;
+  return {
+    ...(prepared.write && { write: prepared.write }),
+    drops,
+    outcome,
+    ...(retired.length > 0 && { retired }),
+    ...(shared.length > 0 && { shared }),
+  };
 }
 
 /** An agent without a valid token of its own cannot read its placements. It learns of a change by passing it on. */
@@ -229,13 +182,18 @@ function unknownError(sources: WriteSources, change: InstanceChange, { id, kind 
   return change.kind === 'deregister' && change.cas !== undefined ? serviceModified() : unknownId(kind, id);
 }
 
-function placementOf(tables: Tables, change: InstanceChange): FloatingRecord | undefined {
-  const { id, kind } = subjectOfChange(change);
-  return (kind === 'service' ? tables.floatingByService : tables.floatingByCheck).get(nameKey(id));
+function serviceIdIn(write: FloatingWrite | undefined): string {
+  if (write?.kind === 'register') return write.registration.parts[0]?.service.ID ?? '';
+  if (write?.kind === 'checks') return write.wanted.id;
+  return (write?.kind === 'patch' ? write.update.id : write?.request.id) ?? '';
 }
 
-function ttlChecksOf(...records: readonly (FloatingRecord | undefined)[]): string[] {
+function routesOf(...records: readonly (FloatingRecord | undefined)[]): Pick<Placed, 'Checks' | 'Shared'> {
   const checks = records.flatMap((record) => record?.parts.flatMap((part) => part.checks) ?? []);
   const ids = checks.flatMap(({ check, definition }) => (hasTtl(definition) ? check.CheckID : []));
-  return [...new Set(ids)].slice(0, MAX_ANNOUNCED_CHECKS);
+  const prefix = itemKey('check', '');
+  const items = records.flatMap((record) => record?.origin?.sharedIds ?? []);
+  const shared = items.flatMap((item) => (item.startsWith(prefix) ? item.slice(prefix.length) : []));
+  const few = (all: readonly string[]) => [...new Set(all)].slice(0, MAX_ANNOUNCED_CHECKS);
+  return { Checks: few(ids), ...(shared.length > 0 && { Shared: few(shared) }) };
 }

@@ -341,7 +341,12 @@ export function placedService(tables: Tables, record: FloatingRecord): PlacedSer
     ...(waits && { waits: [...waits] }),
     ...(renewals && { renewals: [...renewals] }),
     ...(gateway !== undefined && { gateway }),
+    ...(sharesServiceId(record) && { sharesId: true }),
   };
+}
+
+export function sharesServiceId({ origin }: FloatingRecord): boolean {
+  return origin?.sharedIds?.some((item) => item.startsWith(itemKey('service', ''))) === true;
 }
 
 export function currentParts(tables: Tables, { node, parts }: FloatingRecord): FloatingPart[] {

@@ -42,7 +42,7 @@ import { compoundKey, nameKey } from '../collections/byte-text.ts';
 import { intern, internDeep, internLike } from '../collections/interning.ts';
 import { changedFields, record as recordHistory } from '../history/history.ts';
 import { replacementFields } from '../history/replacements.ts';
-import type { FloatingRecord, InstanceRecord } from '../records.ts';
+import type { FloatingRecord, InstanceRecord, Origin } from '../records.ts';
 import { isImported, setImported, setSuccessor } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
@@ -65,7 +65,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
 export function placeFloating(
   change: Change,
   registration: FloatingRegistration,
-  viaLeader?: { readonly gateway: string },
+  viaLeader?: { readonly gateway: string; readonly origin?: Omit<Origin, 'index'> },
 ): FloatingRecord {
   const { tables, index } = change;
   const { parts } = registration;
@@ -89,6 +89,8 @@ export function placeFloating(
     ...(before?.waits && { waits: before.waits }),
     ...(isSameNode && renewalsAfter(change, registration, before, viaLeader !== undefined)),
     ...(viaLeader && { gateway: intern(viaLeader.gateway) }),
+    ...(before?.origin && { origin: before.origin }),
+    ...(viaLeader?.origin && { origin: internDeep({ ...viaLeader.origin, index }) }),
   };
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
@@ -211,6 +213,19 @@ function withMaintenanceEnd(
   const end = endFields(nowMs + maintenanceMs);
   const fields = clusterLevel(tables) >= END_FIELD_LEVEL ? end : { Output: end.Output };
   return { ...wanted, set: wanted.set.map((each) => ({ ...each, check: { ...each.check, ...fields } })) };
+}
+
+/** Notes that another host uses an ID of this service too. @param item see `itemKey` */
+export function shareId(change: Change, serviceId: string, item: string): void {
+  const record = change.tables.floatingByService.get(nameKey(serviceId));
+  const { sharedIds = [], ...origin } = record?.origin ?? { caller: '', index: 0 };
+  if (record !== undefined && !sharedIds.includes(item))
+    storeFloating(change, {
+      ...record,
+      generation: change.index,
+      origin: { ...origin, sharedIds: [...sharedIds, item] },
+    });
+  change.watches.touch(topic.heartbeatRoutes);
 }
 
 /** Changes one service of a placement, which keeps its node, checks and tokens. @returns the new generation, or 0 for an unknown ID */

@@ -9,7 +9,8 @@ import {
   UpstreamError,
   type UpstreamRequest,
 } from '../../../gateway/upstream/transport.ts';
-import { type Copy, type Question, resolve } from '../../../node/server/virtual-agent/resolve.ts';
+import type { Copy, Question } from '../../../node/server/virtual-agent/question.ts';
+import { resolve } from '../../../node/server/virtual-agent/resolve.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { permissionDenied } from '../../../shared/errors.ts';
 import { WRITE_SESSION_PATH } from '../../../shared/http/request-id.ts';
@@ -202,7 +203,7 @@ export class ModelCluster implements Transport {
     const isWrite = question.action !== 'heartbeat' && question.action !== 'read';
     if (!this.#hasLeader() && (isWrite || !view.isLeaderless)) return NO_LEADER;
     const selected = headerOf(headers, ASSIGNED_NODE_HEADER);
-    const copies = this.#copies(view).map((copy) => ({
+    const copies = this.#copies(question.id, view).map((copy) => ({
       ...copy,
       isExcluded: !!selected && copy.node !== selected,
     }));
@@ -238,7 +239,7 @@ export class ModelCluster implements Transport {
     return textResponse(DIRECTION_STATUS, JSON.stringify(direction), warnings);
   }
 
-  #copies({ named, pool, unreachable }: GatewayView): Copy[] {
+  #copies(id: string, { named, pool, unreachable }: GatewayView): Copy[] {
     if (this.#given.instance === 'other case') return [];
     const stateOf = (node: string): Copy['state'] => {
       if (node === this.#assigned) return 'floating';
@@ -249,6 +250,7 @@ export class ModelCluster implements Transport {
     return [...this.#holders]
       .filter((node) => AGENTS.includes(node) && (named ?? agentKey(node)) === agentKey(node))
       .map((node) => ({
+        id,
         node,
         state: stateOf(node),
         instance: this.#instanceOn(node),
@@ -290,6 +292,7 @@ function questionOf(method: string, path: string, serviceId: string): Question {
   const subject = {
     kind,
     id: kind === 'check' ? `service:${serviceId}` : serviceId,
+    isExact: false,
     caller: '',
     nowMs: 0,
   } as const;
@@ -301,7 +304,7 @@ function questionOf(method: string, path: string, serviceId: string): Question {
     Service: 'web',
     Address: '10.0.0.9',
     Port: 0,
-    isChosen: true,
+    isIdOmitted: false,
     mistakes: [],
   };
   return { ...subject, action: 'register', registration };

@@ -43,22 +43,34 @@ const CLAIMS = {
   check: (ServiceID: string) => ({ ServiceID, Name: 'alive', TTL: '1h' }),
 };
 
-test.each(['service', 'check'])('one of several simultaneous %s registrations gets a check ID', (kind) =>
-  run(async (cluster) => {
-    for (const Name of IDS) await cluster.ok('PUT', 'agent/service/register', { body: { Name } });
-    const responses = await Promise.all(
-      IDS.map((id, i) =>
-        cluster.call('PUT', `agent/${kind}/register`, {
-          body: CLAIMS[kind](id),
-          via: i % 2 ? 'gateway' : 'gateway2',
-        }),
-      ),
-    );
-    expect(responses.map(({ status }) => status).sort()).toEqual([200, 400, 400, 400, 400, 400]);
-    const winner = IDS[responses.findIndex(({ status }) => status === 200)];
-    for (const { text } of responses.filter(({ status }) => status === 400))
-      expect(text).toMatch(new RegExp(`^Ambiguous write.*Candidates:.*service "${winner}"`, 's'));
-  }),
+/** The ID of each service's check. */
+async function checkIds(cluster) {
+  const checks = await cluster.ok('GET', 'health/state/any');
+  return Object.fromEntries(
+    checks.flatMap(({ CheckID, ServiceID }) => (CheckID.startsWith('alive') ? [[ServiceID, CheckID]] : [])),
+  );
+}
+
+test.each(['service', 'check'])(
+  'of simultaneous %s registrations, one gets a check ID, and the others derived ones',
+  (kind) =>
+    run(async (cluster) => {
+      for (const Name of IDS) await cluster.ok('PUT', 'agent/service/register', { body: { Name } });
+      const responses = await Promise.all(
+        IDS.map((id, i) =>
+          cluster.call('PUT', `agent/${kind}/register`, {
+            body: CLAIMS[kind](id),
+            via: i % 2 ? 'gateway' : 'gateway2',
+          }),
+        ),
+      );
+      expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
+      const stored = await checkIds(cluster);
+      expect(IDS.map((id) => stored[id].replace(`@${id}`, '@')).sort()).toEqual([
+        'alive',
+        ...Array(5).fill('alive@'),
+      ]);
+    }),
 );
 
 test('a check ID stays taken after a restore, and while its agent is unreachable', () =>
@@ -70,9 +82,11 @@ test('a check ID stays taken after a restore, and while its agent is unreachable
     await cluster.ok('PUT', 'agent/service/deregister/web');
     expect(await claim('a')).toBe(200);
     await cluster.restore(archive);
-    expect([await claim('a'), await claim('web')]).toEqual([400, 200]);
-    cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf(await assignedAgent(cluster)));
-    expect([await claim('a'), await claim('web')]).toEqual([400, 200]);
+    for (const isCut of [false, true]) {
+      if (isCut) cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf(await assignedAgent(cluster)));
+      expect([await claim('a'), await claim('web')]).toEqual([200, 200]);
+      expect(await checkIds(cluster)).toEqual({ a: 'alive@a', web: 'alive' });
+    }
   }));
 
 test('a check ID on another agent stays taken for a registration that names its assigned agent', () =>
@@ -83,9 +97,8 @@ test('a check ID on another agent stays taken for a registration that names its 
     await cluster.ok('PUT', 'agent/service/register', { body: CLAIMS.service('a'), via: other });
     await cluster.sleep(1000);
     const headers = ['X-Proconsul-Assigned-Node', assigned];
-    expect(
-      await cluster.call('PUT', 'agent/service/register', { body: CLAIMS.service('web'), headers }),
-    ).toMatchObject({ status: 400, text: expect.stringMatching(/^Ambiguous write/) });
+    await cluster.ok('PUT', 'agent/service/register', { body: CLAIMS.service('web'), headers });
+    expect(await checkIds(cluster)).toEqual({ a: 'alive', web: 'alive@web' });
   }));
 
 test("a move keeps a check's latest output", () =>

@@ -15,7 +15,6 @@ import type { Context, IdCall } from './call.ts';
 import { type Location, locate } from './lookup.ts';
 import * as messages from './messages.ts';
 import { planFor, type Send, type View } from './plans.ts';
-import { guardReplacement } from './replacement.ts';
 import { guardMachine } from './wrong-machine.ts';
 
 /** A target's response, or the lack of one. */
@@ -49,9 +48,7 @@ async function attempt(context: Context, current: () => IdCall): Promise<Outcome
   const location = await locate(context, call, call.action === 'register' ? known : undefined);
   const view = await viewOf(context, call, location, known);
   const objection =
-    (await guardSharedId(context, call, location)) ??
-    (await guardReplacement(context, call, location)) ??
-    (await guardMachine(context, call, location));
+    (await guardSharedId(context, call, location)) ?? (await guardMachine(context, call, location));
   if (objection !== undefined) return refusal(objection);
   const plan = planFor(call, location, view);
   return plan.kind === 'refuse' ? refusal(plan.response) : execute(context, current(), plan, location);

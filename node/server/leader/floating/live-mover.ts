@@ -7,7 +7,7 @@ import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingMove } from '../../../../shared/model/floating.ts';
 import { floatingAssign } from '../../../rpc/endpoints.ts';
 import { isWorse, type Observation } from '../../../rpc/floating-messages.ts';
-import { currentParts } from '../../../state/catalog/floating-records.ts';
+import { currentParts, sharesServiceId } from '../../../state/catalog/floating-records.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
@@ -39,7 +39,8 @@ export class LiveMover {
   awaitsRemoval(record: FloatingRecord): boolean {
     return this.#checksOf(record).some(
       ({ check, definition }) =>
-        check.Status === 'critical' && (definition?.DeregisterCriticalServiceAfter ?? 0) > 0,
+        check.Status === 'critical' &&
+        ((definition?.DeregisterCriticalServiceAfter ?? 0) > 0 || sharesServiceId(record)),
     );
   }
 

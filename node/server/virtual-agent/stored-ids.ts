@@ -1,0 +1,108 @@
+/** Rewrites a change to a floating service with the IDs that it has resolved to, and notes which of them are shared. */
+
+import { identifiedChecks } from '../../../shared/instances/canonical-definition.ts';
+import { quoted } from '../../../shared/instances/passwords.ts';
+import { type CheckDefinition, checksOf } from '../../../shared/model/definitions.ts';
+import { itemKey } from '../../../shared/model/final-removals.ts';
+import { sidecarIdOf } from '../../definitions/sidecar.ts';
+import type { InstanceChange } from '../../rpc/virtual-agent-messages.ts';
+import type { Origin } from '../../state/records.ts';
+import type { Decision } from './command.ts';
+import { predecessorsAfter, shares, storedCheckId } from './identity.ts';
+import { type Copy, inState, type Question } from './question.ts';
+import type { Meant } from './resolve.ts';
+
+interface Stored {
+  readonly change: InstanceChange;
+  /** Set if a registration's ID is derived. */
+  readonly storedId?: string | undefined;
+  readonly origin?: Omit<Origin, 'index'> | undefined;
+  readonly sharing: Required<Pick<Decision, 'retired' | 'shared'>> & { readonly warnings: readonly string[] };
+}
+
+export function withStoredIds(change: InstanceChange, question: Question, meant: Meant): Stored {
+  const { floating, id, namesakes, retired } = meant;
+  const shared: { serviceId: string; item: string }[] = [];
+  const share = (
+    kind: Question['kind'],
+    requested: string,
+    serviceId: string,
+    others: readonly Copy[],
+  ): void => {
+    const item = itemKey(kind, requested);
+    const unmarked = inState(others, 'floating').filter(
+      (copy) => !copy.denial && !shares(copy, { id: requested, kind }),
+    );
+    for (const each of [serviceId, ...unmarked.map(({ instance }) => instance.ID)])
+      shared.push({ serviceId: each, item });
+  };
+  const suffix = id.startsWith(`${question.id}@`) ? id.slice(question.id.length + 1) : undefined;
+  const stored = <Check extends CheckDefinition>(
+    check: Check,
+    requested: string | undefined,
+    serviceId = id,
+  ): Check => {
+    const claim = question.claims?.find((each) => each.id === requested);
+    if (claim === undefined) return check;
+    const CheckID = storedCheckId(claim, serviceId, suffix ?? serviceId);
+    if (CheckID !== claim.id) share('check', claim.id, serviceId, claim.holders);
+    return CheckID === claim.id ? check : { ...check, CheckID };
+  };
+  const sharing = { shared, retired: retired.map((copy) => copy.id), warnings: [] };
+
+  switch (change.kind) {
+    case 'patch':
+      return { change: { ...change, update: { ...change.update, id } }, sharing };
+    case 'add-check': {
+      const { CheckID, Name } = change.check;
+      return {
+        change: { ...change, check: { ...stored(change.check, CheckID ?? Name), ServiceID: id } },
+        sharing,
+      };
+    }
+    case 'register':
+      break;
+    default:
+      return { change: { ...change, id }, sharing };
+  }
+
+  let { definition } = change;
+  const named = identifiedChecks(definition);
+  const Checks = named.map((check) => stored(check, check.CheckID));
+  if (suffix !== undefined || Checks.some((check, at) => check !== named[at])) {
+    const { Check: _, ...rest } = definition;
+    definition = { ...rest, ID: id, Checks };
+  }
+  const sidecar = definition.Connect?.SidecarService;
+  if (sidecar && checksOf(sidecar).some(({ CheckID }) => CheckID)) {
+    const { Check: _, ...rest } = sidecar;
+    const own = checksOf(sidecar).map((check) => stored(check, check.CheckID, sidecarIdOf(id)));
+    definition = {
+      ...definition,
+      Connect: { ...definition.Connect, SidecarService: { ...rest, Checks: own } },
+    };
+  }
+  if (suffix !== undefined || namesakes.length > 0) share('service', question.id, id, namesakes);
+
+  const predecessors = predecessorsAfter(question, [...(floating ? [floating] : []), ...meant.dropped]);
+  const { sharedIds } = floating?.origin ?? {};
+  // An edit does not make the instance its editor's.
+  const isEdit = question.isExact && floating !== undefined;
+  const origin = isEdit
+    ? undefined
+    : {
+        caller: question.caller,
+        ...(sharedIds && { sharedIds }),
+        ...(predecessors.length > 0 && { predecessors }),
+      };
+  const warnings = [
+    ...(suffix !== undefined && floating === undefined
+      ? [
+          `Another host has the ID ${quoted(question.id)}, so this instance is stored as ${quoted(id)}. Requests from its host can use either.`,
+        ]
+      : []),
+    ...retired.map((copy) => `This registration has replaced ${quoted(copy.id)} at ${quoted(copy.address)}.`),
+  ];
+  const storedId = suffix === undefined ? undefined : id;
+  return { change: { ...change, definition }, storedId, origin, sharing: { ...sharing, warnings } };
+}

@@ -1,0 +1,173 @@
+/** Hosts that share a default ID or a check ID, through a gateway with default-deny ACLs. */
+
+import { expect, test } from 'vitest';
+import { headerOf } from '../../../gateway/http/message.ts';
+import { SecuredCluster } from '../secured/cluster.ts';
+import { createTeams } from '../secured/teams.ts';
+import { runSharedIds } from './shared-ids.ts';
+
+const FIRST = Number(process.env.PROCONSUL_SEED ?? 1);
+const [A, B, C, OPERATOR] = ['192.0.2.1', '192.0.2.2', '192.0.2.3', '198.51.100.9'];
+const Check = { TTL: '1h', Status: 'passing' };
+
+test.each([1, 2])('in random history %i, exactly the running hosts pass', async (seed) => {
+  expect(await runSharedIds(seed)).toEqual([]);
+});
+
+test('so they do in 20 more', { tags: ['long'] }, async () => {
+  for (let seed = FIRST + 2; seed < FIRST + 22; seed++)
+    expect(await runSharedIds(seed), `seed ${seed}`).toEqual([]);
+});
+
+function run(work) {
+  return SecuredCluster.run(
+    async (cluster) => {
+      const teams = await createTeams(cluster);
+      const from = (caller, path, { headers = [], method = 'PUT', team = 'a', ...call } = {}) =>
+        cluster.call(method, `agent/${path}`, {
+          token: teams[team].SecretID,
+          headers: ['X-Forwarded-For', caller, ...headers],
+          ...call,
+        });
+      const register = async (Address, fields = {}, { caller = Address, ...call } = {}) => {
+        const body = { Name: 'a-web', Address, Port: 80, Check, ...fields };
+        const response = await from(caller, 'service/register', { body, ...call });
+        expect([response.status, response.text]).toEqual([200, '']);
+        return response;
+      };
+      const instances = async (query = '') =>
+        Object.fromEntries(
+          (await cluster.ok('GET', `health/service/a-web${query}`)).map(({ Service }) => [
+            Service.ID,
+            Service.Address,
+          ]),
+        );
+      await work({ cluster, from, instances, register });
+    },
+    undefined,
+    { gatewaySettings: { GATEWAY_TRUSTED_PROXIES: '10.0.0.0/8' } },
+  );
+}
+
+test("a second host gets a derived ID, and each host's requests mean its own instance", () =>
+  run(async ({ from, instances, register }) => {
+    await register(A);
+    const { headers } = await register(B);
+    expect(headerOf(headers, 'x-proconsul-stored-id')).toBe(`a-web@${B}`);
+    await register(B, { Tags: ['again'] });
+    expect(await instances()).toEqual({ 'a-web': A, [`a-web@${B}`]: B });
+    expect(JSON.parse((await from(B, 'service/a-web', { method: 'GET' })).text)).toMatchObject({
+      Address: B,
+      Tags: ['again'],
+    });
+    await from(B, 'service/a-web', { method: 'PATCH', body: { Port: 81 } });
+    await from(B, 'check/register', { body: { Name: 'disk', ServiceID: 'a-web', ...Check } });
+    await from(B, 'check/fail/disk');
+    expect(await instances('?passing')).toEqual({ 'a-web': A });
+    await from(B, 'check/deregister/disk');
+    await from(A, 'service/maintenance/a-web?enable=true');
+    expect(await instances('?passing')).toEqual({ [`a-web@${B}`]: B });
+
+    expect((await from(A, 'service/deregister/a-web')).status).toBe(200);
+    expect((await from(A, 'service/deregister/a-web')).status).toBe(404);
+    expect(await instances()).toEqual({ [`a-web@${B}`]: B });
+  }));
+
+test('another caller is told the stored IDs, and can use each', () =>
+  run(async ({ cluster, from, instances, register }) => {
+    for (const address of [A, B, C]) await register(address);
+    const { status, text } = await from(OPERATOR, 'service/deregister/a-web');
+    expect([status, text]).toEqual([
+      404,
+      expect.stringContaining(`"a-web@${A}", "a-web@${B}", "a-web@${C}"`),
+    ]);
+    expect((await from(OPERATOR, 'service/a-web', { method: 'GET' })).text).toContain(A);
+    const [{ Node }] = (await cluster.ok('GET', 'catalog/service/a-web')).filter(
+      ({ ServiceID }) => ServiceID === 'a-web',
+    );
+    await from(C, 'service/maintenance/a-web?enable=true', { headers: ['X-Proconsul-Assigned-Node', Node] });
+    expect(Object.values(await instances('?passing')).sort()).toEqual([B, C]);
+    for (const address of [A, B]) await from(OPERATOR, `service/deregister/a-web@${address}`);
+    expect(await instances()).toEqual({ [`a-web@${C}`]: C });
+  }));
+
+test('a script registers 200 hosts without an ID, and removes one, also from one of them', () =>
+  run(async ({ from, instances, register }) => {
+    const addresses = Array.from({ length: 200 }, (_, i) => `192.0.2.${i + 1}`);
+    for (const round of [1, 2])
+      await Promise.all(addresses.map((address) => register(address, { Tags: [`${round}`] }, { caller: B })));
+    expect((await from(B, 'service/deregister/a-web')).status).toBe(400);
+    expect((await from(B, 'service/deregister/a-web@192.0.2.77')).status).toBe(200);
+    expect(Object.values(await instances('?passing')).sort()).toEqual(addresses.toSpliced(76, 1).sort());
+  }));
+
+test.each([
+  ['has no check', A, { Check: undefined }],
+  ['has a loopback address', '127.0.0.1', {}],
+])('a default ID replaces an instance that %s, with a warning', (_, address, fields) =>
+  run(async ({ instances, register }) => {
+    await register(address, fields, { caller: A });
+    expect(headerOf((await register(B)).headers, 'x-proconsul-warning')).toContain('replaced');
+    expect(await instances()).toEqual({ 'a-web': B });
+  }),
+);
+
+test.each([
+  [{ ID: 'a-web' }, {}, 1],
+  [{ ID: 'a-web-80' }, {}, 2],
+  [{ ID: 'a-web-80' }, { caller: A }, 1],
+  [{ ID: 'a-web-0', Meta: { secure: 'false' } }, {}, 2],
+  [{ ID: 'a-web-1' }, {}, 1],
+])('%j from %j at another address leaves %i', (fields, call, count) =>
+  run(async ({ instances, register }) => {
+    await register(A, fields);
+    await register(B, fields, call);
+    expect(Object.values(await instances()).sort()).toEqual([A, B].slice(-count));
+  }),
+);
+
+test("an agent's own instance stays beside another host's, and each host changes its own", () =>
+  run(async ({ from, instances, register }) => {
+    await register(A, {}, { via: 'client1' });
+    await register(B);
+    await register(A, { Tags: ['new'] });
+    expect(await instances('?tag=new')).toEqual({ 'a-web': A });
+    await from(A, 'service/deregister/a-web');
+    expect(await instances()).toEqual({ [`a-web@${B}`]: B });
+  }));
+
+test("another team's ID or check ID is no obstacle, and that team notices nothing", () =>
+  run(async ({ cluster, from, instances, register }) => {
+    const constant = { Check: { ...Check, CheckID: 'alive' } };
+    await register(A, { ID: 'a-web', Name: 'b-web', ...constant }, { team: 'b' });
+    await register(B, constant);
+    await from(B, 'check/fail/alive');
+    expect([await instances(), await instances('?passing')]).toEqual([{ [`a-web@${B}`]: B }, {}]);
+    expect(await cluster.resolve('b-web')).toEqual([A]);
+    expect((await from(OPERATOR, 'service/deregister/a-web', { team: 'b' })).status).toBe(200);
+  }));
+
+test("a predecessor's shutdown hook spares its successor for ten minutes, unless it sent the replacement", () =>
+  run(async ({ cluster, from, instances, register }) => {
+    const fixed = { ID: 'only' };
+    for (const address of [A, B, C]) await register(address, fixed);
+    for (const address of [A, B])
+      for (const path of [
+        'service/maintenance/only?enable=true',
+        'check/deregister/service:only',
+        'service/deregister/only',
+      ])
+        expect((await from(address, path)).status).toBe(404);
+    expect(await instances('?passing')).toEqual({ only: C });
+    await register(B, fixed, { caller: C });
+    expect((await from(C, 'service/maintenance/only?enable=false')).status).toBe(200);
+    await cluster.sleep(600_000);
+    expect((await from(A, 'service/deregister/only')).status).toBe(200);
+  }));
+
+test('a registration does not erase an address', () =>
+  run(async ({ from, instances, register }) => {
+    await register(A);
+    expect((await from(A, 'service/register', { body: { Name: 'a-web', Tags: ['new'] } })).status).toBe(400);
+    expect(await instances()).toEqual({ 'a-web': A });
+  }));
