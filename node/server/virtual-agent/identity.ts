@@ -57,14 +57,15 @@ export function identify(
 ): Identity | ConsulError {
   const { action, id, isExact, registration } = question;
   if (isExact) return { id, copies: own, isChosen: true };
-  if (registration !== undefined) return registered(question, registration, own, foreign);
+  if (registration !== undefined)
+    return registered(question, registration, own, [...inState(foreign, ...PRESENT), ...absent]);
 
   const present =
     action === 'heartbeat'
       ? inState(own, 'floating', 'live', 'unreachable')
       : [...inState(own, ...PRESENT), ...absent];
-  const fitting = callersOf(question, present);
   const isShared = present.some((copy) => shares(copy, question));
+  const fitting = callersOf(question, present, isShared);
   const [newest] = fitting.toSorted((a, b) => (b.origin?.index ?? 0) - (a.origin?.index ?? 0));
   const isOne = fitting.every(
     (copy) => copy === newest || (newest?.id === copy.id && isSameInstance(copy, newest)),
@@ -78,12 +79,18 @@ export function identify(
   return (only && lateHook(question, only)) ?? { id: only?.id ?? id, copies };
 }
 
-/** The instances at the caller's address, and those that it has registered. A host's heartbeat is for its own. */
-function callersOf({ action, caller }: Question, copies: readonly Copy[]): Copy[] {
+/**
+ * The instances at the caller's address, and those that it has registered. A host's heartbeat is for its own.
+ *
+ * @param isShared otherwise any other instance is an agent's own, which the same caller may have registered
+ */
+function callersOf({ action, caller }: Question, copies: readonly Copy[], isShared: boolean): Copy[] {
   const machine = isAnyHost(caller) ? undefined : machineAt(caller);
   const isThere = ({ address }: Copy) => machine !== undefined && machineAt(address) === machine;
   if (action === 'heartbeat' && copies.some(isThere)) return copies.filter(isThere);
-  return copies.filter((copy) => isThere(copy) || (caller !== '' && copy.origin?.caller === caller));
+  return copies.filter(
+    (copy) => isThere(copy) || (isShared && caller !== '' && copy.origin?.caller === caller),
+  );
 }
 
 /** The caller's address leaves no doubt about whose a departed agent's copy is. */
@@ -98,11 +105,12 @@ function copiesLike(meant: Copy, own: readonly Copy[]): Copy[] {
     .map((copy) => (copy.departure ? { ...copy, departure: { ...copy.departure, isShared: false } } : copy));
 }
 
+/** @param untouchable other teams' copies, and those that a departed agent may bring back */
 function registered(
   question: Question,
   registration: Registration,
   own: readonly Copy[],
-  foreign: readonly Copy[],
+  untouchable: readonly Copy[],
 ): Identity {
   const { caller, id } = question;
   const { Address } = registration;
@@ -134,7 +142,7 @@ function registered(
   const isOnlyOne =
     replaceable.length === present.length &&
     replaceable.every((copy) => copy.id === id && (copy === first || isSameInstance(copy, first ?? copy)));
-  if (isOnlyOne && inState(foreign, ...PRESENT).length === 0)
+  if (isOnlyOne && untouchable.every((copy) => copy.state === 'left' && isHere(copy)))
     return { id, copies: plain, isChosen: present.length > 0 };
   const retired = inState(replaceable, 'floating');
   return { id: derivedId(id, Address), copies: [], retired, namesakes: others(retired) };

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { headerOf } from '../../../gateway/http/message.ts';
 import { SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
+import { Agents } from './agents.ts';
 import { runSharedIds } from './shared-ids.ts';
 
 const FIRST = Number(process.env.PROCONSUL_SEED ?? 1);
@@ -45,7 +46,7 @@ function run(work) {
       await work({ cluster, from, instances, register });
     },
     undefined,
-    { gatewaySettings: { GATEWAY_TRUSTED_PROXIES: '10.0.0.0/8' } },
+    { hasDataDirs: true, gatewaySettings: { GATEWAY_TRUSTED_PROXIES: '10.0.0.0/8' } },
   );
 }
 
@@ -134,6 +135,20 @@ test("an agent's own instance stays beside another host's, and each host changes
     expect(await instances('?tag=new')).toEqual({ 'a-web': A });
     await from(A, 'service/deregister/a-web');
     expect(await instances()).toEqual({ [`a-web@${B}`]: B });
+  }));
+
+test('a host that has succeeded a departed one keeps its heartbeats when that returns', () =>
+  run(async ({ cluster, from, instances, register }) => {
+    const agents = new Agents(cluster);
+    await register(A, {}, { via: 'client1' });
+    await agents.apply({ kind: 'leave', agent: 'client1' });
+    await cluster.sleep(5000);
+    await register('new.example', {}, { caller: B });
+    await agents.apply({ kind: 'return', agent: 'client1' });
+    await cluster.sleep(10_000);
+    await cluster.ok('PUT', 'agent/check/pass/service:a-web', { via: 'client1' });
+    expect((await from(B, 'check/fail/service:a-web')).status).toBe(200);
+    expect(await instances('?passing')).toEqual({ 'a-web': A });
   }));
 
 test("another team's ID or check ID is no obstacle, and that team notices nothing", () =>
