@@ -23,14 +23,14 @@ import { freePorts } from '../../../shared/testing/ports.ts';
 import { selfSigned } from '../../../shared/testing/self-signed.ts';
 import { documentedPage } from '../../e2e/documented-commands.ts';
 import { startPrometheusWith } from '../../e2e/prometheus.ts';
-import { findConsul, findPrometheus, hasTool } from '../../e2e/tools.ts';
+import { findConsul, findPrometheusWithHttp, hasTool } from '../../e2e/tools.ts';
 import { TIER } from '../../tier.ts';
 
 const PAGE = documentedPage('guides/apply.md');
 const blockOf = (language) =>
   new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms').exec(PAGE.slice(PAGE.indexOf('## Following')))[1];
 const ALERTS = join(import.meta.dirname, '../../../monitoring/alerts.yml');
-const [prometheusProgram, consul] = [findPrometheus(), findConsul()];
+const [prometheusProgram, consul] = [findPrometheusWithHttp(), findConsul()];
 
 let cluster: LocalCluster;
 /** Has the documented policy. */
