@@ -66,7 +66,8 @@ export async function acquireLock(
   if (key === '') throw new RangeError('a key must not be empty');
   const sessions = createSessionClient(calls);
   // A failing node check would end the session without the holder's knowledge.
-  const request = { Name: `Lock ${key}`, TTL: `${ttlMs}ms`, LockDelay: `${lockDelayMs}ms`, NodeChecks: [] };
+  // Callers who cannot read the key see the session's name.
+  const request = { Name: 'Lock', TTL: `${ttlMs}ms`, LockDelay: `${lockDelayMs}ms`, NodeChecks: [] };
   for (let mayRetry = !failsFast; ; ) {
     signal?.throwIfAborted();
     const lease = new Lease(calls.env.clock, ttlMs);

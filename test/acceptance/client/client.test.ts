@@ -232,9 +232,7 @@ describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
     await first.close();
     await eventually(() => holder.output().includes('acquired'));
     const waiting = client.lock('shared/.lock');
-    await eventually(async () =>
-      (await client.session.list()).some(({ Name }) => Name === 'Lock shared/.lock'),
-    );
+    await eventually(async () => (await client.session.list()).some(({ Name }) => Name === 'Lock'));
     expect(await Promise.race([waiting, 'pending'])).toBe('pending');
     await holder.stop();
     await using second = await waiting;

@@ -48,7 +48,7 @@ test.runIf(isPosix)('runs the child while holding the lock, then cleans up', asy
   expect(acquire?.query.get('flags')).toBe('3304740253564472344');
   const create = agent.requests.find((request) => request.path === '/v1/session/create');
   expect(JSON.parse(create?.body.toString() ?? '')).toEqual({
-    Name: `Consul lock for 'sleep 0.1; echo "$CONSUL_LOCK_HELD" > ${seen}' at 'app'`,
+    Name: "Consul lock for 'sleep'",
     TTL: '15s',
     Behavior: 'release',
   });
