@@ -25,6 +25,16 @@ export const serviceRules = (name: string): string =>
   rule('service', `${name}-sidecar-proxy`, 'write') +
   readAll('service', 'node');
 export const nodeRules = (name: string): string => rule('node', name, 'write') + readAll('service');
+const teamRules = (name: string): string =>
+  rule('service', name, 'write') +
+  rule('service_prefix', `${name}-`, 'write') +
+  rule('key_prefix', `${name}/`, 'write') +
+  // The markers in which `apply` records the owners of keys.
+  rule('key_prefix', `proconsul/owners/${name}/`, 'write') +
+  rule('key_prefix', `proconsul/owners/${name}-`, 'write') +
+  // Only sessions that are created through a gateway belong to a token.
+  rule('session', '', 'write') +
+  readAll('service', 'node', 'query');
 const NOMAD_RULES = readAll('agent', 'node') + rule('service_prefix', '', 'write');
 
 export const TEMPLATES: ReadonlyMap<string, Template> = new Map(
@@ -61,6 +71,15 @@ export const TEMPLATES: ReadonlyMap<string, Template> = new Map(
       description: 'Register a service and its sidecar, and read all services and nodes.',
       names: IDENTITY_NAME,
       rules: serviceRules,
+    },
+    'builtin/team': {
+      // Consul has no such template.
+      id: '00000000-0000-0000-0000-000000000100',
+      description:
+        "Manage a team's services, keys and sessions, and read all services, nodes and prepared queries.",
+      // With a dash, one team's prefix could cover another team. The other two names would cover the cluster's own entries.
+      names: /^(?!(?:pro)?consul$)[a-z0-9][a-z0-9_]{0,62}$/,
+      rules: teamRules,
     },
   }),
 );

@@ -21,6 +21,10 @@ import { EMPTY_QUERY, QueryString } from './query-string.ts';
 import { tooLarge } from './reply.ts';
 import type { RequestTarget } from './url-path.ts';
 
+/** Consul's text, which clients match, and then the alternative. */
+export const NO_NAMESPACES =
+  'Namespaces are a Consul Enterprise feature\nTo separate teams and environments, see docs/operate/teams.md';
+
 const SAMENESS_PARAMETERS = ['sameness-group', 'sg'];
 
 /** Gateways send the original client address in this header. Any other caller can too. */
@@ -149,7 +153,7 @@ export class HttpRequest implements Requester {
 
   /** @throws ConsulError 400 when the request names a namespace, which open source Consul refuses */
   refuseNamespace(): void {
-    this.#refuse('ns', 'X-Consul-Namespace', 'x-consul-namespace', 'Namespaces');
+    this.#refuse('ns', 'X-Consul-Namespace', 'x-consul-namespace', NO_NAMESPACES);
   }
 
   /**
@@ -157,7 +161,12 @@ export class HttpRequest implements Requester {
    * return the wrong data
    */
   refusePartition(): void {
-    this.#refuse('partition', 'X-Consul-Partition', 'x-consul-partition', 'Partitions');
+    this.#refuse(
+      'partition',
+      'X-Consul-Partition',
+      'x-consul-partition',
+      'Partitions are a Consul Enterprise feature',
+    );
     const group =
       this.rawQuery === '' ? undefined : SAMENESS_PARAMETERS.find((name) => this.query.text(name) !== '');
     if (group !== undefined)
@@ -166,14 +175,14 @@ export class HttpRequest implements Requester {
       );
   }
 
-  #refuse(parameter: string, header: string, lowerName: string, what: string): void {
+  #refuse(parameter: string, header: string, lowerName: string, reason: string): void {
     const named =
       this.rawQuery !== '' && this.query.text(parameter) !== ''
         ? `query parameter: "${parameter}"`
         : this.header(lowerName)
           ? `header: "${header}"`
           : undefined;
-    if (named !== undefined) throw badRequest(`Invalid ${named} - ${what} are a Consul Enterprise feature`);
+    if (named !== undefined) throw badRequest(`Invalid ${named} - ${reason}`);
   }
 
   /** Undefined if the body is chunked or the header is absent. */

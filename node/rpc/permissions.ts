@@ -59,8 +59,8 @@ import {
 } from './visible.ts';
 import { visibleUndoItems } from './visible-undo.ts';
 
-/** `secrets` is the permission to see token secrets embedded in objects; `service-write` reveals check secrets. */
-type Dependence = Resource | 'secrets' | 'service-write';
+/** `secrets` is the permission to see token secrets embedded in objects; `service-write` reveals check secrets, and it and `key-write` authors. */
+type Dependence = Resource | 'secrets' | 'service-write' | 'key-write';
 
 export interface ReadPermission<Args, Result> {
   /** The endpoint needs no authorization and ignores unknown tokens. */
@@ -132,7 +132,19 @@ export const SNAPSHOT_PERMISSIONS = [writing('acl')];
 
 const HISTORY = {
   filter: {
-    by: ['acl', 'intention', 'key', 'mesh', 'node', 'operator', 'query', 'service', 'session'],
+    by: [
+      'acl',
+      'intention',
+      'key',
+      'key-write',
+      'mesh',
+      'node',
+      'operator',
+      'query',
+      'service',
+      'service-write',
+      'session',
+    ],
     keep: 'query',
   },
 } as const;

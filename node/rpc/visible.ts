@@ -131,16 +131,21 @@ export function canReadResult({ Check, KV, Node, Service }: TxnSubject, filter: 
   return Check === undefined || canReadInstance(filter, Check.Node, Check.ServiceName);
 }
 
-/** Authors and their addresses are shown only to callers with `acl:read`. */
+/** Authors are shown to callers who may write that service or key. `acl:read` shows all, and their addresses. */
 export function visibleChange(change: HistoryEntry, filter: AclFilter): HistoryEntry | undefined {
   if (!canReadChange(change, filter)) return undefined;
   const { FormerService, ...unnamed } = change;
   const entry = FormerService === undefined || filter.canRead('service', FormerService) ? change : unnamed;
-  const { Accessor: _accessor, By: _by, Caller: _caller, Via: _via, ...anonymous } = entry;
-  return filter.canRead('acl', '') ? entry : anonymous;
+  if (filter.canRead('acl', '')) return entry;
+  const { Caller: _caller, Via: _via, ...authored } = entry;
+  const { Accessor: _accessor, By: _by, ...anonymous } = authored;
+  const { Kind, Key = '', Service = '' } = change;
+  const isWriter =
+    Kind === 'key' ? filter.writes('key', Key) : Service !== '' && filter.writes('service', Service);
+  return isWriter ? authored : anonymous;
 }
 
-/** Authors are shown only to callers with `acl:read`, as in the history. */
+/** Authors are shown only to callers with `acl:read`. */
 export function visibleVersions(stored: KvVersions, filter: AclFilter): KvVersions {
   if (filter.canRead('acl', '')) return stored;
   return { ...stored, Versions: stored.Versions.map(({ By: _, ...version }) => version) };

@@ -5,7 +5,7 @@ import type { Schema } from '../../../shared/model/schema.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import { PLAIN_READ, serveValue } from '../read.ts';
 import { errorReply, jsonReply, type Reply } from '../reply.ts';
-import type { HttpRequest } from '../request.ts';
+import { type HttpRequest, NO_NAMESPACES } from '../request.ts';
 import type { Handler, Handlers } from '../router.ts';
 import { decodeBytes } from './parts.ts';
 
@@ -37,7 +37,7 @@ export async function bodyOf<T>(request: HttpRequest, shape: Schema<T>, what: st
     return decodeBytes(await request.jsonBody(), shape, `${what} decoding failed: `);
   } catch (error) {
     const isNamespace = error instanceof ConsulError && error.message.endsWith('unknown field "Namespace"');
-    throw isNamespace ? badRequest(`${error.message} - Namespaces are a Consul Enterprise feature`) : error;
+    throw isNamespace ? badRequest(`${error.message} - ${NO_NAMESPACES}`) : error;
   }
 }
 

@@ -168,7 +168,11 @@ describe('PUT', () => {
       500,
       'strconv.ParseUint: parsing "18446744073709551616": value out of range',
     ],
-    ['/v1/kv/x?ns=a', 400, 'Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature'],
+    [
+      '/v1/kv/x?ns=a',
+      400,
+      'Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature\nTo separate teams and environments, see docs/operate/teams.md',
+    ],
   ])('%s', async (path, status, text) => {
     const before = server.backend.calls.length;
     expect(await send(server, 'PUT', path, { body: 'v' })).toMatchObject({ status, text });

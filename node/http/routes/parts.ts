@@ -22,7 +22,7 @@ import type { AgentApi, HasHeaders } from '../agent-api.ts';
 import { readJsonBody } from '../json-body.ts';
 import { type ReadStyle, readOptions } from '../read-options.ts';
 import { EMPTY_OK, type Reply } from '../reply.ts';
-import type { HttpRequest } from '../request.ts';
+import { type HttpRequest, NO_NAMESPACES } from '../request.ts';
 import type { Handler, Handlers } from '../router.ts';
 
 /** Wraps handlers to reject requests that name a namespace. */
@@ -193,7 +193,7 @@ export async function decodeCatalogBody<T>(request: HttpRequest, shape: Schema<T
     return await decodeBody(request, shape);
   } catch (error) {
     const isNamespace = error instanceof ConsulError && error.message.endsWith('unknown field "Namespace"');
-    throw isNamespace ? badRequest(`${error.message} - Namespaces are a Consul Enterprise feature`) : error;
+    throw isNamespace ? badRequest(`${error.message} - ${NO_NAMESPACES}`) : error;
   }
 }
 

@@ -273,7 +273,7 @@ test('namespaces are refused by header too', async () => {
   const headers = { 'X-Consul-Namespace': 'a' };
   expect(await send(server, 'GET', '/v1/catalog/service/x', { headers })).toMatchObject({
     status: 400,
-    text: 'Invalid header: "X-Consul-Namespace" - Namespaces are a Consul Enterprise feature',
+    text: 'Invalid header: "X-Consul-Namespace" - Namespaces are a Consul Enterprise feature\nTo separate teams and environments, see docs/operate/teams.md',
   });
   expect((await send(server, 'GET', '/v1/catalog/nodes?ns=a', { headers })).status).toBe(200);
 });

@@ -85,7 +85,10 @@ describe('catalog register', () => {
     ['{', 'unexpected EOF'],
     ['x', "invalid character 'x' looking for beginning of value"],
     ['{"Foo":1}', 'json: unknown field "Foo"'],
-    ['{"Namespace":"a"}', 'json: unknown field "Namespace" - Namespaces are a Consul Enterprise feature'],
+    [
+      '{"Namespace":"a"}',
+      'json: unknown field "Namespace" - Namespaces are a Consul Enterprise feature\nTo separate teams and environments, see docs/operate/teams.md',
+    ],
     ['{"Check":{"Definition":{"Interval":"x"}}}', 'time: invalid duration "x"'],
   ])('%j', async (body, message) => {
     for (const path of ['/v1/catalog/register', '/v1/catalog/deregister'])

@@ -88,7 +88,7 @@ test.each([
 
 test('every template renders valid rules, and reading them needs acl:read', async () => {
   const names = (await acl('templated-policy list')).trim().split('\n');
-  expect(names).toHaveLength(6);
+  expect(names).toHaveLength(7);
   for (const name of names) {
     const { Rules } = await cluster.call(
       server,
