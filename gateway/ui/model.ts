@@ -212,10 +212,13 @@ export function readNode(json: unknown): NodeEntry {
   const name = text(row.Node);
   const address = text(row.Address);
   const checks = readChecks(row.Checks);
-  const byService = Map.groupBy(checks, ({ serviceId }) => serviceId);
+  const byService = Map.groupBy(checks, ({ serviceId }) => serviceId.toLowerCase());
   const ownChecks = byService.get('') ?? [];
   const instances = records(row.Services).map((service) =>
-    readInstance(service, name, address, [...ownChecks, ...(byService.get(text(service.ID)) ?? [])]),
+    readInstance(service, name, address, [
+      ...ownChecks,
+      ...(byService.get(text(service.ID).toLowerCase()) ?? []),
+    ]),
   );
   return {
     name,

@@ -1,20 +1,20 @@
 /** Health filtering and SRV weights for service instances. */
 
 import type { CheckSummary, InstanceSummary } from '../catalog/instance-lists.ts';
-import { isMaintenanceCheck } from '../model/instance-state.ts';
+import { appliesTo, isMaintenanceCheck } from '../model/instance-state.ts';
 
 /** Considers only the checks of the node and of this instance. An instance without checks is healthy. */
 export function isHealthy(entry: InstanceSummary, onlyPassing: boolean): boolean {
   return entry.Checks.every((check) => {
-    if (check.ServiceID !== '' && check.ServiceID !== entry.Service.ID) return true;
+    if (!appliesTo(check, entry.Service.ID)) return true;
     return onlyPassing ? check.Status === 'passing' : check.Status !== 'critical';
   });
 }
 
-/** The SRV weight (0–65535), derived from the node's checks and the checks with the service's name. */
+/** The SRV weight (0–65535), derived from the same checks. */
 export function srvWeight(entry: InstanceSummary): number {
-  const { Weights, Service } = entry.Service;
-  const checks = entry.Checks.filter((check) => check.ServiceName === '' || check.ServiceName === Service);
+  const { ID, Weights } = entry.Service;
+  const checks = entry.Checks.filter((check) => appliesTo(check, ID));
   switch (worstStatus(checks)) {
     case 'passing':
       return clampWeight(Weights.Passing);

@@ -205,6 +205,17 @@ describe('health and weights', () => {
   });
 
   it.each([
+    ['critical', []],
+    ['warning', ['web.service.consul. 0 SRV 1 3 80 a.node.dc1.consul.']],
+  ])('counts a %s check that has a former spelling of the ID and name', async (Status, expected) => {
+    const weights = { Passing: 7, Warning: 3 };
+    const lookups = catalog().addInstance({ node: 'a', service: 'web', port: 80, weights });
+    const entry = lookups.service({ service: 'web', tag: undefined, kind: 'service', datacenter: 'dc1' })[0];
+    entry?.Checks.push({ ...entryCheck(), ServiceID: 'WEB', ServiceName: 'WEB', Status });
+    expect((await sendQuery(resolverOf(lookups), 'web.service.consul', 'SRV')).answers).toEqual(expected);
+  });
+
+  it.each([
     [['passing'], 7],
     [['warning', 'passing'], 3],
     [['strange'], 1],

@@ -74,6 +74,14 @@ export function instanceHealth<Check extends StateCheck>(
   return { state, alertState, failing: [...critical, ...warning], maintenance };
 }
 
+/**
+ * Whether the check is the instance's or its node's. The catalog ignores the case of IDs, and a check keeps the
+ * spelling that its instance had when the check was written.
+ */
+export function appliesTo({ ServiceID }: Pick<HealthCheck, 'ServiceID'>, serviceId: string): boolean {
+  return ServiceID === '' || ServiceID === serviceId || ServiceID.toLowerCase() === serviceId.toLowerCase();
+}
+
 /** Whether discovery returns an instance in this state. */
 export function isAvailable(state: InstanceState): boolean {
   return state === 'passing' || state === 'warning' || state === 'unchecked';

@@ -42,6 +42,12 @@ describe('an alias check', () => {
       { status: 'critical', output: 'Aliased check "name of b" failing: ' },
     ],
     [
+      'one has a former spelling of the ID',
+      [check('a', 'critical', 'WEB')],
+      true,
+      { status: 'critical', output: 'Aliased check "name of a" failing: ' },
+    ],
+    [
       'another service does not count',
       [check('a', 'critical', 'db')],
       true,

@@ -1,6 +1,7 @@
 /** Computes an alias check's result from the checks of its target. */
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { appliesTo } from '../../../shared/model/instance-state.ts';
 import { type CheckResult, critical, passing } from './types.ts';
 
 export interface AliasTarget {
@@ -26,7 +27,7 @@ export function aliasResult(
     return critical(`Service ${target.serviceId} could not be found on node ${target.node}`);
   let result = passing('No checks found.');
   for (const check of checks) {
-    if (check.ServiceID !== '' && check.ServiceID !== target.serviceId) continue;
+    if (!appliesTo(check, target.serviceId)) continue;
     if (check.CheckID === target.ownCheckId) continue;
     if (check.Status === 'critical') return critical(failingText(check));
     if (check.Status === 'warning') result = { status: 'warning', output: failingText(check) };

@@ -203,7 +203,11 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
       unsupported('nodes', String(Node), `it and its services belong to the peer ${PeerName}`);
       continue;
     }
-    const checksOf = (id: unknown) => list(Checks).filter(({ ServiceID = '' }) => ServiceID === id);
+    // The catalog ignores the case of IDs, and a check keeps a former spelling.
+    const checksOf = (id: unknown) =>
+      list(Checks).filter(
+        ({ ServiceID = '' }) => String(ServiceID).toLowerCase() === String(id).toLowerCase(),
+      );
     const registration = { ...fields, NodeMeta: Meta, Checks: checksOf('') };
     add('nodes', CatalogRegistration, node, registration, () => Node);
     for (const Service of list(Services)) {

@@ -9,6 +9,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { AclPolicy, AclRole } from '../../../../shared/model/acl.ts';
 import type { HealthCheck, NodeWithServiceList } from '../../../../shared/model/catalog.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
+import { appliesTo } from '../../../../shared/model/instance-state.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { PreparedQuery } from '../../../../shared/model/prepared-query.ts';
 import type { TxnOutcome } from '../../../../shared/model/txn.ts';
@@ -122,6 +123,6 @@ async function readOther(read: Read, wanted: UndoValue): Promise<UndoValue | und
   if (!Node || !Service) return undefined;
   const checks = await read<HealthCheck[]>(`/v1/health/node/${node}`);
   return {
-    Entry: { Node, Service, Checks: checks.filter(({ ServiceID }) => ServiceID === '' || ServiceID === id) },
+    Entry: { Node, Service, Checks: checks.filter((check) => appliesTo(check, id)) },
   };
 }
