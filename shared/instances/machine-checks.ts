@@ -23,11 +23,13 @@ export function isOneMachine(machines: readonly Pick<Machine, 'address'>[]): boo
 }
 
 /** Whether the check examines the machine that runs it. A script that names the service's address examines that instead. */
-export function examinesOwnMachine(check: CheckDefinition, address: string): boolean {
+export function examinesOwnMachine(
+  check: CheckDefinition,
+  address: string,
+  isLocal = probesLocalhost,
+): boolean {
   const reach = reachOf(check);
-  return reach === 'unknown'
-    ? !namesAddress(check, address)
-    : reach === 'own-machine' || probesLocalhost(check);
+  return reach === 'unknown' ? !namesAddress(check, address) : reach === 'own-machine' || isLocal(check);
 }
 
 /** Matches whole words, because `10.0.0.50` contains `10.0.0.5`. */

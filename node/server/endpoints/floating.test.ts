@@ -66,20 +66,25 @@ const failNode = (node: string) =>
   harness.write(catalogRegister, registration(node, { Check: check('serfHealth', 'critical') }));
 
 it.each([
-  [9, false],
-  [10, true],
-])('at level %i, a check that is registered again stays tied to its machine: %s', (level, isBound) => {
-  harness.apply(levelRaised({ level }));
-  for (const mark of [{ IsHomeBound: true }, {}]) {
-    const definition = { CheckID: 'alive', TCP: 'localhost:80', Interval: 1e9, ...mark };
-    const checks = [{ ...floatingCheck('alive', 'web', 'critical'), definition }];
-    const parts = [floatingPart(service('web', 'web', { Address: '192.0.2.1' }), checks)];
-    harness.write(floatingRegister, web('n1', { parts }));
-  }
-  expect('IsHomeBound' in harness.store.tables.floating.get('web').parts[0].checks[0].definition).toBe(
-    isBound,
-  );
-});
+  [9, 'localhost', false],
+  [10, 'localhost', true],
+  [10, 'ip6-localhost', false],
+  [11, 'ip6-localhost', true],
+])(
+  'at level %i, a check of %s that is registered again stays tied to its machine: %s',
+  (level, host, isBound) => {
+    harness.apply(levelRaised({ level }));
+    for (const mark of [{ IsHomeBound: true }, {}]) {
+      const definition = { CheckID: 'alive', TCP: `${host}:80`, Interval: 1e9, ...mark };
+      const checks = [{ ...floatingCheck('alive', 'web', 'critical'), definition }];
+      const parts = [floatingPart(service('web', 'web', { Address: '192.0.2.1' }), checks)];
+      harness.write(floatingRegister, web('n1', { parts }));
+    }
+    expect('IsHomeBound' in harness.store.tables.floating.get('web').parts[0].checks[0].definition).toBe(
+      isBound,
+    );
+  },
+);
 
 describe('a batch of check results', () => {
   const result = (generation: number, rest = {}) => ({

@@ -3,6 +3,7 @@
 import { SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import { ambiguityText, takenCheckId } from '../../../shared/instances/ambiguous-writes.ts';
 import { movedCheck } from '../../../shared/instances/check-targets.ts';
+import { probesLocalhost } from '../../../shared/instances/local-checks.ts';
 import { examinesOwnMachine, homeBound, isHomeBound } from '../../../shared/instances/machine-checks.ts';
 import { upgradedCheck, withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
@@ -33,6 +34,7 @@ import {
   storeWait,
   withoutService,
 } from '../catalog/floating-records.ts';
+import { probedLocalhost } from '../catalog/level-10/local-checks.ts';
 import { updatedService } from '../catalog/service-update.ts';
 import type { Change } from '../change.ts';
 import { Refusal } from '../change.ts';
@@ -488,6 +490,7 @@ function mergedParts(
 ): FloatingPart[] {
   const known = currentParts(tables, before);
   const isEdit = cas !== undefined && clusterLevel(tables) >= 5;
+  const isLocal = clusterLevel(tables) >= 11 ? probesLocalhost : probedLocalhost;
   return parts.map((part) => {
     const old = known.find(({ service }) => nameKey(service.ID) === nameKey(part.service.ID))?.checks ?? [];
     const named = new Set(part.checks.map(({ check }) => nameKey(check.CheckID)));
@@ -504,7 +507,7 @@ function mergedParts(
       const staysBound =
         clusterLevel(tables) >= 10 &&
         isHomeBound(same.definition) &&
-        examinesOwnMachine(wanted.definition ?? {}, part.service.Address);
+        examinesOwnMachine(wanted.definition ?? {}, part.service.Address, isLocal);
       const definition = wanted.definition && staysBound ? homeBound(wanted.definition) : wanted.definition;
       const keepsToken = isEdit && definition !== null && (definition.Token ?? '') === part.token;
       return {
