@@ -1,4 +1,4 @@
-/** Patches and deregistrations through this release's gateway while a member still runs the last one. */
+/** Patches and deregistrations through this release's gateway while a client agent still runs the last one. */
 
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
@@ -7,15 +7,12 @@ import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
 
 const PREVIOUS = releaseBuild(LAST_RELEASE);
 
-test.each([
-  ['server', PREVIOUS, CURRENT],
-  ['client agent', CURRENT, PREVIOUS],
-])("with the last release's %s, checks move, and a removal is final", async (_, ...builds) => {
+test("with the last release's client agent, checks move, and a removal is final", async () => {
   await using cluster = new LocalCluster();
   await cluster.init(PREVIOUS, 1);
   const [server, client] = [await cluster.agent('server1'), await cluster.agent('client')];
-  await server.run(builds[0]);
-  await client.run(builds[1]);
+  await server.run(CURRENT);
+  await client.run(PREVIOUS);
   await cluster.waitForAgents();
   const pool = await cluster.call(client, 'internal/proconsul/pool');
   const GATEWAY_NODES = pool.map(({ httpsAddress }) => httpsAddress).join(',');

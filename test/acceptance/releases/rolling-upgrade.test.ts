@@ -52,7 +52,13 @@ test(`a secured ${VERSION} cluster is upgraded under writes, with a leader of ea
   const fronts = [client, gateway, newClient, newGateway];
   const services = [];
   const exercise = async (stage) => {
-    for (const front of fronts) services.push(await exerciseApi(cluster, front, `${stage}-${front.name}`));
+    for (const front of fronts) {
+      const name = `${stage}-${front.name}`;
+      await exerciseApi(cluster, front, name);
+      // Gateways are upgraded last.
+      if (front === newGateway && !['servers', 'after'].includes(stage)) await expectNotReady(cluster, front);
+      else services.push(await exerciseInstances(cluster, front, name));
+    }
   };
   const writer = keepWriting(cluster, fronts);
   await exercise('before');
@@ -63,7 +69,7 @@ test(`a secured ${VERSION} cluster is upgraded under writes, with a leader of ea
       Consumers: [{ Lookups: reporters.length }],
     }),
   );
-  for (const front of fronts) await expectRegistration(cluster, front);
+  for (const front of [client, gateway, newClient]) await expectRegistration(cluster, front);
 
   await followRunbook(cluster, client, async (n) => {
     if (n === 3) {
@@ -85,7 +91,9 @@ test(`a secured ${VERSION} cluster is upgraded under writes, with a leader of ea
   });
 
   await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === SUPPORTED_LEVEL);
+  await eventually(async () => (await fetch(`${newGateway.url}/ready`)).ok);
   await exercise('servers');
+  for (const front of fronts) await expectRegistration(cluster, front);
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
   await exercise('after');
@@ -148,7 +156,7 @@ async function followRunbook(cluster, agent, restart) {
   expect(await exited).toEqual([0, null]);
 }
 
-/** Writes every kind of object through one agent or gateway. @returns the name of a service that stays registered */
+/** Writes every kind of object through one agent or gateway. */
 async function exerciseApi(cluster, front, Name) {
   const call = (...args) => cluster.call(front, ...args);
   await eventually(() => call('kv/reachable', 1));
@@ -160,6 +168,22 @@ async function exerciseApi(cluster, front, Name) {
   const session = await eventually(() => call('session/create', { Name, TTL: '1h' }));
   expect(await call(`kv/${Name}?acquire=${session.ID}`, 1)).toBe(true);
   await call(`session/destroy/${session.ID}`, {});
+}
+
+async function expectNotReady(cluster, gateway) {
+  for (const response of [
+    await fetch(`${gateway.url}/ready`),
+    await cluster.fetch(gateway, 'agent/services'),
+  ])
+    expect([response.status, await response.text()]).toEqual([
+      503,
+      expect.stringContaining('Upgrade gateways last'),
+    ]);
+}
+
+/** @returns the name of a service that stays registered */
+async function exerciseInstances(cluster, front, Name) {
+  const call = (...args) => cluster.call(front, ...args);
   for (const ID of [Name, `${Name}-gone`])
     await call('agent/service/register', { ID, Name, Address: '127.0.0.9', Check: { TTL: '1h' } });
   await call(`agent/check/pass/service:${Name}`, {});
