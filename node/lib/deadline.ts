@@ -1,6 +1,7 @@
 /** Interrupts a synchronous computation, such as a library's, that takes too much CPU time. */
 
 import { type Context, createContext, Script } from 'node:vm';
+import { RE2JS } from 're2js';
 
 /** The CPU time of one attempt, and so of the longest part that cannot be resumed. */
 const ATTEMPT_MS = 30;
@@ -21,7 +22,7 @@ let runner: { readonly script: Script; readonly context: Context } | undefined;
  * @throws the result of `tooSlow` after about 60 ms of CPU time, or what `work` throws
  */
 export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
-  runner ??= { script: new Script('work()'), context: createContext() };
+  runner ??= createRunner();
   const { script, context } = runner;
   const startMs = cpuMs();
   let [timeoutMs, usedMs] = [ATTEMPT_MS, 0];
@@ -40,6 +41,12 @@ export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
     timeoutMs *= Math.min(MAX_STRETCH, wantedMs / Math.min(attemptMs, timeoutMs));
   }
   throw tooSlow();
+}
+
+function createRunner(): NonNullable<typeof runner> {
+  // The agent loads this library on first use. That is no part of the work, and would not survive an interruption.
+  RE2JS.compile('');
+  return { script: new Script('work()'), context: createContext() };
 }
 
 function cpuMs(): number {
