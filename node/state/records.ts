@@ -114,6 +114,8 @@ export interface FloatingRecord extends FloatingPlace {
   readonly gateway?: string;
   /** Stored from protocol level 11. */
   readonly origin?: Origin;
+  /** See `impliedAddressOf`. Stored from protocol level 11. */
+  readonly impliedAddress?: string;
 }
 
 /** What decides whose a floating service is, when hosts share an ID. */

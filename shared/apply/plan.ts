@@ -12,6 +12,7 @@ import { probesLocalhost } from '../instances/local-checks.ts';
 import { mistakesOf, RULES } from '../instances/mistakes.ts';
 import { hidePasswords, hideSecrets, quoted } from '../instances/passwords.ts';
 import { publicUrl } from '../instances/redaction.ts';
+import { atImpliedAddress } from '../instances/right-machine.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
@@ -246,7 +247,10 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
       : input.row.address;
     if (cells.length > 0) return refusal(cells.map(cellText), address);
   }
-  const described = wantedDefinition(input, present && withoutGuard(present.Definition));
+  const described = atImpliedAddress(
+    wantedDefinition(input, present && withoutGuard(present.Definition)),
+    present?.ImpliedAddress,
+  );
   const wanted = withOverriddenTags(described, present?.Definition);
   const twin = present === undefined && twinOf(input, wanted, context);
   if (twin) return { kind: 'twin', twin };

@@ -9,6 +9,7 @@ export interface InstanceSummary {
   readonly Node: NodeSummary;
   readonly Service: ServiceSummary;
   readonly Checks: readonly CheckSummary[];
+  readonly HasNoAddress?: boolean | undefined;
 }
 
 export type NodeSummary = Pick<Node, 'Node' | 'Address' | 'Datacenter' | 'TaggedAddresses' | 'Meta'> & {
@@ -58,6 +59,7 @@ export function summaryOf(entry: InstanceSummary, neighbour: InstanceSummary | u
       Locality: shared(service.Locality, other?.Locality),
     },
     Checks: checkSummaries(entry.Checks, neighbour?.Checks),
+    ...(entry.HasNoAddress && { HasNoAddress: true }),
   };
 }
 

@@ -63,6 +63,7 @@ export function renderInstance(entry: InstanceSummary, rendering: Rendering): In
   // An SRV record has 16 bits, and would name another port.
   if (type === TYPE_SRV && !isPortInRange(servicePort(entry.Service, datacenter, config))) return undefined;
   const ofService = serviceAddress(entry.Service, datacenter, type, config);
+  if (ofService === '' && entry.HasNoAddress) return undefined;
   const ofNode = nodeAddress(entry.Node, type, config);
   const serviceIp = parseIp(ofService);
   const nodeIp = parseIp(ofNode);

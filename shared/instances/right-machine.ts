@@ -1,5 +1,6 @@
 /** Keeps a service's address and checks on the machine that its caller means, when it floats or is patched. Pure. */
 
+import { defaultPort } from '../catalog/service-ports.ts';
 import { badRequest, ConsulError } from '../errors.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { Mistake } from '../model/instance-definition.ts';
@@ -19,6 +20,20 @@ export function newMistakes(
   // A stored sidecar's mistake does not excuse one of its service.
   const own = without(withoutSidecar(definition), stored && withoutSidecar(stored), machines);
   return own.length > 0 ? own : without(definition, stored, machines);
+}
+
+/** Completes a definition that has a port but no address. @param Address see `InstanceDefinition.ImpliedAddress` */
+export function atImpliedAddress(
+  definition: ServiceDefinition,
+  Address: string | undefined,
+): ServiceDefinition {
+  if (Address === undefined || definition.Address) return definition;
+  if (defaultPort(definition) > 0) return { ...definition, Address };
+  const { Connect } = definition;
+  const sidecar = Connect?.SidecarService;
+  return sidecar && !sidecar.Address
+    ? { ...definition, Connect: { ...Connect, SidecarService: { ...sidecar, Address } } }
+    : definition;
 }
 
 /** Ties the checks of a floating service's own machine to the agent there, if there is one. */

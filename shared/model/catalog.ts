@@ -376,7 +376,16 @@ export const BLANK_CHECK: Omit<HealthCheck, keyof typeof INDEXES> = {
 
 export const HealthEntry = struct(
   'An instance with its node and the checks of both.',
-  { Node, Service, Checks: listOf(HealthCheck) },
+  {
+    Node,
+    Service,
+    Checks: listOf(HealthCheck),
+    HasNoAddress: optional(
+      bool(
+        "Only for a floating service with neither address nor port, which is not at its node's address. Proconsul's extension.",
+      ),
+    ),
+  },
   { name: 'HealthEntry' },
 );
 export type HealthEntry = Static<typeof HealthEntry>;

@@ -35,6 +35,11 @@ export const InstanceDefinition = struct(
     NodeMaintenance: optional(text("The reason for the node's maintenance mode.")),
     NodeMaintenanceEnd: optional(text("The time at which the node's maintenance ends by itself.")),
     Mistakes: optional(listOf(Mistake)),
+    ImpliedAddress: optional(
+      text(
+        'The address that a floating service has kept from its first agent, because it was registered without one.',
+      ),
+    ),
     IsRedacted: bool('Check secrets were removed, because the token lacks `service:write`.'),
     Definition: ServiceDefinition,
   },

@@ -444,7 +444,7 @@ it('does not mark the cluster as a successor when a caller creates a service', a
   expect([catalog(), isSuccessor(harness.store.tables)]).toEqual([['n1 alive=critical'], false]);
 });
 
-it('an instance without an address is host-bound only if it has a port, a socket or a check', async () => {
+it('an instance without an address is host-bound only if it has a port', async () => {
   for (const definition of [
     { Name: 'blackbox', Meta: { instance: 'https://shop.example.test' } },
     { Name: 'check', Check: { TTL: 30e9 } },
@@ -455,7 +455,7 @@ it('an instance without an address is host-bound only if it has a port, a socket
   await n1.setServiceMaintenance(CALLER, 'blackbox', true, '');
   await settle();
   const { value } = await backend.read(floatingHostBound, {}, {});
-  expect(value.map(({ ID }) => ID).sort()).toEqual(['check', 'port', 'socket']);
+  expect(value.map(({ ID }) => ID).sort()).toEqual(['port']);
 });
 
 it('removes an instance that shares its ID once it has been critical for 72 hours', async () => {

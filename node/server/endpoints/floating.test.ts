@@ -86,6 +86,43 @@ it.each([
   },
 );
 
+describe.each([
+  [10, ''],
+  [11, '192.0.2.1'],
+])('at level %i, a port without an address has the address %j', (level, expected) => {
+  const addresses = () =>
+    harness.value(healthServiceNodes, healthArgs('web')).map(({ Service }) => Service.Address);
+  const on = (node: string) => web(node, { node: registration(node, { SkipNodeUpdate: true }) });
+  const moveTo = (node: string) =>
+    harness.write(floatingAssign, { moves: [{ ...harness.value(floatingList, {})[0], node }] });
+
+  beforeEach(() => {
+    harness.apply(levelRaised({ level }));
+    for (const i of [1, 2, 3])
+      harness.write(catalogRegister, registration(`n${i}`, { Address: `192.0.2.${i}` }));
+    harness.write(floatingRegister, on('n1'));
+  });
+
+  it('after two moves, and a registration that was decided before them', () => {
+    moveTo('n2');
+    moveTo('n3');
+    expect(addresses()).toEqual([expected]);
+    harness.write(floatingRegister, on('n3'));
+    expect(addresses()).toEqual([expected]);
+  });
+
+  it('after a registration has moved it', () => {
+    harness.write(floatingRegister, on('n2'));
+    expect(addresses()).toEqual([expected]);
+  });
+
+  it('after its node has been removed', () => {
+    harness.write(catalogDeregister, deregistration('n1'));
+    moveTo('n2');
+    expect(addresses()).toEqual([expected]);
+  });
+});
+
 describe('a batch of check results', () => {
   const result = (generation: number, rest = {}) => ({
     serviceId: 'web',

@@ -2,16 +2,26 @@
 
 import { identifiedChecks } from '../../../shared/instances/canonical-definition.ts';
 import { mayReferToMachine } from '../../../shared/instances/mistakes.ts';
-import { newMistakes } from '../../../shared/instances/right-machine.ts';
+import { atImpliedAddress, newMistakes } from '../../../shared/instances/right-machine.ts';
 import { checksOf } from '../../../shared/model/definitions.ts';
 import type { Mistake } from '../../../shared/model/instance-definition.ts';
 import { serviceIdOf } from '../../definitions/registration.ts';
 import { sidecarIdOf } from '../../definitions/sidecar.ts';
 import type { InstanceChange } from '../../rpc/virtual-agent-messages.ts';
+import { impliedAddressOf } from '../../state/catalog/implied-address.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
+import type { Tables } from '../../state/tables.ts';
 import { copiesOf, questionAbout, type Sources } from './copies.ts';
 import { definitionOf, type WriteSources } from './floating-writes.ts';
 import type { Question } from './question.ts';
+
+/** A registration that was accepted without an address still means the same machine after a move. */
+export function asMeant(tables: Tables, change: InstanceChange): InstanceChange {
+  if (change.kind !== 'register' || change.definition.Address) return change;
+  const stored = tables.floating.get(nameKey(serviceIdOf(change.definition)));
+  if (stored === undefined || stored.parts[0]?.service.Service !== change.definition.Name) return change;
+  return { ...change, definition: atImpliedAddress(change.definition, impliedAddressOf(stored)) };
+}
 
 export function questionOf(
   sources: Sources & WriteSources,

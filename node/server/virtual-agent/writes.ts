@@ -30,7 +30,7 @@ import { directionOf, refusalOf } from './outcomes.ts';
 import type { Copy, Question } from './question.ts';
 import { resolve } from './resolve.ts';
 import { withStoredIds } from './stored-ids.ts';
-import { claimsOf, mistakesIn, questionOf, subjectOfChange } from './write-question.ts';
+import { asMeant, claimsOf, mistakesIn, questionOf, subjectOfChange } from './write-question.ts';
 
 export interface VirtualAgentParts extends Pick<WriteSources, 'agents' | 'context' | 'sidecarPorts'> {
   readonly tables: () => Tables;
@@ -103,8 +103,9 @@ async function write(
 
 /** Synchronous, so that the decision and its log entry see the same state. @throws ConsulError */
 function decide(parts: VirtualAgentParts, request: VirtualWrite, { address, caller }: Requester): Decision {
-  const { change, selection } = request;
+  const { selection } = request;
   const tables = parts.tables();
+  const change = asMeant(tables, request.change);
   const sources: Sources & WriteSources = {
     ...parts,
     tables,

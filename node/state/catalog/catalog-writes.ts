@@ -60,6 +60,7 @@ import {
   storeFloating,
   withoutService,
 } from './floating-records.ts';
+import { withImpliedAddress } from './implied-address.ts';
 import { raiseInstance } from './instance-changes.ts';
 import { removeInstance, storeInstance, touchInstance } from './instances.ts';
 
@@ -397,7 +398,10 @@ export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
   // Floating services outlive the node and keep their last statuses until they are reassigned.
   // Every release stores them in ID order, which decides who is indexed under a shared check ID.
   for (const placed of floatingOn(tables, nodeKey).sort((a, b) => (nameKey(a.id) < nameKey(b.id) ? -1 : 1)))
-    storeFloating(change, { ...placed, parts: currentParts(tables, placed) });
+    storeFloating(
+      change,
+      withImpliedAddress(tables, { ...placed, parts: currentParts(tables, placed) }, placed, true),
+    );
   for (const instance of yield* tables.instances.valuesInSteps(keysUnder(nodeKey))) {
     captureEntry(change, instance, true);
     yield* removeEntry(change, nodeKey, instance.service.ID);

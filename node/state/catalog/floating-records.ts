@@ -39,6 +39,8 @@ import { captureFloating } from '../undo/capture.ts';
 import { addRevision } from '../undo/revisions.ts';
 import { departuresOf } from './absent-items.ts';
 import { serviceRecord } from './catalog-records.ts';
+import { raiseInstance } from './instance-changes.ts';
+import { touchHealth } from './instances.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
@@ -48,9 +50,11 @@ export function storeFloating(change: Change, record: FloatingRecord): void {
   if (before !== undefined) unindexFloating(change.tables, before);
   indexFloating(change.tables, record);
   touch(change, record);
-  if (before === undefined) return;
-  touch(change, before);
-  endSessionsOfGone(change, before);
+  if (before === undefined) touchAddressless(change, record);
+  else {
+    touch(change, before);
+    endSessionsOfGone(change, before);
+  }
 }
 
 /** Wakes no agent, because the assigned one has sent the result. */
@@ -115,8 +119,10 @@ export function withoutService(
   isReleased = false,
 ): string[] {
   if (nameKey(record.id) === nameKey(serviceId)) {
-    if (isReleased) addRevision(change, 'floating', nameKey(record.id), null, true);
-    else captureFloating(change, record);
+    if (isReleased) {
+      addRevision(change, 'floating', nameKey(record.id), null, true);
+      touchAddressless(change, record);
+    } else captureFloating(change, record);
     removeFloating(change, record);
     return record.parts.map(({ service }) => service.ID);
   }
@@ -156,6 +162,20 @@ export function placedHere(tables: Tables, nodeKey: string, serviceId: string): 
   if (tables.floating.size === 0) return undefined;
   const record = tables.floatingByService.get(nameKey(serviceId));
   return record !== undefined && nameKey(record.node) === nodeKey ? record : undefined;
+}
+
+/** If it floats, it is at no machine, like a monitor that has only a check. */
+export function isAddressless({ Address, Port }: Service): boolean {
+  return Address === '' && !Port;
+}
+
+/** `HealthEntry.HasNoAddress` changes when such a service starts or ceases to float, although its entry does not. */
+function touchAddressless(change: Change, { id, node, parts: [main] }: FloatingRecord): void {
+  if (main === undefined || !isAddressless(main.service) || clusterLevel(change.tables) < 11) return;
+  const instance = change.tables.instances.get(compoundKey(nameKey(node), nameKey(id)));
+  if (instance === undefined) return;
+  raiseInstance(change, instance);
+  touchHealth(change, instance.service);
 }
 
 /** The definition of a floating service or sidecar that is assigned to this node. */

@@ -11,6 +11,7 @@ import { type Topic, topic } from '../topics.ts';
 import type { NodeMeta, ServiceKind } from './catalog-queries.ts';
 import { flatService, hasMeta, instancesIndex, instancesOf, instancesTopic } from './catalog-queries.ts';
 import { checksOn, PASSING, passes } from './checks.ts';
+import { isAddressless, placedHere } from './floating-records.ts';
 
 /** All checks on a node, ordered by check ID. */
 export function nodeChecks(tables: Tables, node: string): QueryResult<HealthCheck[]> {
@@ -54,7 +55,13 @@ export function* serviceHealth(
   tags: readonly string[],
   nodeMeta: NodeMeta,
 ): Steps<QueryResult<HealthEntry[]>> {
-  const value = yield* instancesOf(tables, service, kind, tags, nodeMeta, healthEntry);
+  const value = yield* instancesOf(tables, service, kind, tags, nodeMeta, (node, instance) => {
+    const entry = healthEntry(node, instance);
+    const { nodeKey, service: own } = instance;
+    return isAddressless(own) && placedHere(tables, nodeKey, own.ID)
+      ? { ...entry, HasNoAddress: true }
+      : entry;
+  });
   return {
     value,
     indexOf: instancesIndex(service, kind, 'health'),

@@ -18,6 +18,7 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { SERF_HEALTH } from './checks.ts';
 import { currentParts, placedHere } from './floating-records.ts';
+import { impliedAddressOf } from './implied-address.ts';
 
 /** The approximate memory of one listed definition. */
 const DEFINITION_BYTES = 600;
@@ -73,6 +74,7 @@ function describe(
     checks.some(({ Output, Status }) => Status === 'critical' && Output !== '')
   )
     Mistakes.push(...localCheckMistakes(Definition, node.node.Address));
+  const ImpliedAddress = placement && impliedAddressOf(placement);
   return {
     Node: node.node.Node,
     Source: placement ? 'floating' : hasAgent ? 'agent' : 'catalog',
@@ -80,6 +82,7 @@ function describe(
     ...healthSummary([...checks, ...node.checks]),
     ...stateOf([...checks, ...node.checks]),
     ...(Mistakes.length > 0 && { Mistakes }),
+    ...(ImpliedAddress && { ImpliedAddress }),
     IsRedacted: false,
     Definition,
   };

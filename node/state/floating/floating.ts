@@ -34,6 +34,7 @@ import {
   storeWait,
   withoutService,
 } from '../catalog/floating-records.ts';
+import { withImpliedAddress } from '../catalog/implied-address.ts';
 import { probedLocalhost } from '../catalog/level-10/local-checks.ts';
 import { updatedService } from '../catalog/service-update.ts';
 import type { Change } from '../change.ts';
@@ -82,7 +83,7 @@ export function placeFloating(
   for (const part of parts) requireUnclaimed(tables, node, part, before);
   if (isNodeFailed(tables, node)) throw new Refusal(AGENT_NOT_ALIVE);
   const isSameNode = before !== undefined && nameKey(before.node) === nameKey(node);
-  const record: FloatingRecord = {
+  const wanted: FloatingRecord = {
     id,
     node,
     generation: index,
@@ -94,6 +95,7 @@ export function placeFloating(
     ...(before?.origin && { origin: before.origin }),
     ...(viaLeader?.origin && { origin: internDeep({ ...viaLeader.origin, index }) }),
   };
+  const record = withImpliedAddress(tables, wanted, before);
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (isOrphanOffer(registration) && clusterLevel(tables) >= 7) setSuccessor(tables, true);
@@ -313,7 +315,8 @@ export function assignFloating(change: Change, moves: readonly FloatingMove[]): 
     const parts = currentParts(tables, before);
     if (parts.some((part) => isTaken(tables, nodeKey, part))) continue;
     const node = nodeName(tables, move.node);
-    place(change, { ...before, node, generation: index, since: index, parts }, before);
+    const record = { ...before, node, generation: index, since: index, parts };
+    place(change, withImpliedAddress(tables, record, before), before);
     moved.push(before.id);
   }
   return moved;

@@ -3,6 +3,7 @@
 import { probesLocalhost } from '../../../shared/instances/local-checks.ts';
 import { isHomeBound } from '../../../shared/instances/machine-checks.ts';
 import type { HostBoundService } from '../../../shared/model/floating.ts';
+import { isAddressless } from '../catalog/floating-records.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
@@ -11,14 +12,9 @@ export function hostBoundServices(tables: Tables): QueryResult<HostBoundService[
   const value = tables.floating
     .values()
     .flatMap(({ parts }) => parts)
-    // Nothing connects to the address of a target that is only described in `Meta`. Maintenance has no definition.
-    .filter(
-      ({ checks, service }) =>
-        service.Port || service.SocketPath || checks.some(({ definition }) => definition !== null),
-    )
     .map(({ checks, service }) => ({
       ID: service.ID,
-      HasAddress: service.Address !== '',
+      HasAddress: service.Address !== '' || isAddressless(service),
       LocalChecks: checks
         .filter(
           ({ definition }) => definition !== null && probesLocalhost(definition) && !isHomeBound(definition),

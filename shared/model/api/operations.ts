@@ -114,7 +114,7 @@ export const INTERNAL_OPERATIONS = {
     get(
       '/v1/internal/proconsul/host-bound',
       'storable',
-      'Lists floating services that have a localhost check, or a port or check but no address.',
+      'Lists floating services that have a localhost check, or a port but no address.',
       listOf(HostBoundService),
       READ,
     ),

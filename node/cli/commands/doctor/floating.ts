@@ -32,7 +32,7 @@ export const LEADER_UNREACHABLE: FindingKind = {
 export const FLOATING_WITHOUT_ADDRESS: FindingKind = {
   name: 'floating-without-address',
   severity: 'problem',
-  when: 'On a multi-machine cluster, a floating service has no address and resolves to whichever agent it is assigned to. An instance with neither port nor check, such as a blackbox target, is not reported.',
+  when: 'On a multi-machine cluster, a floating service has a port but no address, and resolves to its agent, which its caller has not chosen.',
   remedy: 'Register it with `Address`, or directly at the agent on its own machine.',
   find: (facts) =>
     capped(
