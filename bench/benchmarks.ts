@@ -123,6 +123,13 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'Linux',
   },
   {
+    name: 'virtual-agent',
+    file: 'throughput/virtual-agent.ts',
+    minutes: 3,
+    summary: 'CPU time of registrations, heartbeats and lists through a gateway',
+    needs: 'Linux',
+  },
+  {
     name: 'gateway',
     file: 'throughput/request-cost.ts',
     minutes: 25,

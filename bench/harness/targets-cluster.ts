@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { operatorHeaders } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
@@ -73,11 +74,19 @@ export async function startTargetsCluster(
   return { ...members, pids: [...pids, ...nginx.pids()], urls: [nginx.url] };
 }
 
+export interface AclCluster extends TargetsCluster {
+  readonly gatewayPid: number;
+  /** Starts another gateway, which lists only these agents. */
+  addGateway(
+    agents: readonly { readonly url: string }[],
+  ): Promise<{ readonly url: URL; readonly pid: number }>;
+}
+
 /** Like `startTargetsCluster`, with default-deny ACLs but without TLS, and with a gateway of one process. */
 export async function startAclCluster(
   release: ReleaseBuild | undefined,
   cleanup: AsyncDisposableStack,
-): Promise<TargetsCluster & { readonly gatewayPid: number }> {
+): Promise<AclCluster> {
   const token = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
   process.env.PROCONSUL_OPERATOR_TOKEN = token;
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } };
@@ -100,6 +109,16 @@ export async function startAclCluster(
     urls: [new URL(firstGateway.url)],
     pids: cluster.processes().map(({ pid }) => pid),
     gatewayPid: firstGateway.process.pid,
+    async addGateway(agents) {
+      const GATEWAY_NODES = agents.map(({ url }) => url).join(',');
+      const gateway = await cluster.gateway(`gateway${cluster.gateways.length + 1}`, {
+        ...gatewayEnv,
+        GATEWAY_NODES,
+      });
+      await gateway.run(release ?? CURRENT);
+      await eventually(async () => (await fetch(`${gateway.url}/ready`)).ok, 'the gateway to be ready');
+      return { url: new URL(gateway.url), pid: gateway.process.pid };
+    },
   };
 }
 

@@ -176,8 +176,11 @@ function isEmptyResponse(text: string): boolean {
     typeof value === 'object' && value !== null ? Object.values(value).every(isEmptyValue) : !value;
   try {
     // A gateway without a token reads the state of a migration from the holders of the service `consul`.
-    const withoutMigration = (key, value) => (key === 'Migration' && value === 'none' ? undefined : value);
-    return text === '' || isEmptyValue(JSON.parse(text, withoutMigration));
+    const isMigration = (key, value) => key === 'Migration' && value === 'none';
+    // The virtual agent returns an error as a result, and repeats the requested ID.
+    const withoutPublic = (key, value) =>
+      isMigration(key, value) || key === 'refusal' || key === 'Subject' ? undefined : value;
+    return text === '' || isEmptyValue(JSON.parse(text, withoutPublic));
   } catch {
     return false;
   }
