@@ -150,7 +150,7 @@ export function planServices(
     const outcome = first === input ? planInput(input, present, context) : repeatedId(input, first, present);
     if (outcome.kind === 'refused') {
       problems.push(...outcome.problems);
-      if (!isListed(input)) continue;
+      if (!isListed(input) || outcome.row === undefined) continue;
       rowProblems += outcome.problems.length;
       unreadable.push(outcome.row);
     } else if (outcome.kind === 'twin') {
@@ -207,7 +207,7 @@ interface Context {
 
 type Outcome =
   | { readonly kind: 'planned'; readonly step: ServiceStep | undefined; readonly warnings: readonly string[] }
-  | { readonly kind: 'refused'; readonly problems: readonly string[]; readonly row: UnreadableRow }
+  | { readonly kind: 'refused'; readonly problems: readonly string[]; readonly row?: UnreadableRow }
   | { readonly kind: 'twin'; readonly twin: RegisteredInstance };
 
 export const idOfInput = (input: ServiceInput): string =>
@@ -242,6 +242,15 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
   });
   if ('row' in input) {
     const cells = cellProblems(input, present, context);
+    const refused = refusedKey(options.keyPolicy, { Name: '', Meta: input.row.meta }, present);
+    // The header is at fault, so the row is not merely left out.
+    if (refused)
+      return {
+        kind: 'refused',
+        problems: [...cells, { column: `meta.${refused.key}`, message: refused.reason }].map(
+          (cell) => location + cellText(cell),
+        ),
+      };
     const address = cells.some(({ column }) => column === 'address' || column === 'name')
       ? ''
       : input.row.address;
@@ -298,8 +307,6 @@ function cellProblems(
     present?.Definition,
     input.needsAddress,
   );
-  const refused = refusedKey(options.keyPolicy, { Name: '', Meta: row.meta }, present);
-  if (refused) cells.push({ column: `meta.${refused.key}`, message: refused.reason });
   if (ambiguous.has(input))
     cells.push({
       column: row.address === '' ? 'address' : 'port',
