@@ -21,7 +21,7 @@ import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { isLeadershipLost } from '../../upstream/retry-rules.ts';
 import type { Context } from './agents.ts';
-import { outcomeOf } from './outcome.ts';
+import { outcomeOf, truthfully, withEffects } from './outcome.ts';
 import { deliverFloating } from './relay.ts';
 import { retrying } from './retry.ts';
 import { directionIn, nodeNamed, poolView, type ToLeader } from './to-leader.ts';
@@ -70,14 +70,14 @@ export class Heartbeats {
     const { poller, random } = this.#context;
     this.#idPrefix ??= random.next().toString(36).slice(2);
     // The ID lets an agent ignore an abandoned attempt that arrives after the relayed one.
-    const request = {
+    const request = withEffects({
       ...given,
       requestId: `${this.#idPrefix}-${++this.#sent}`,
       headers: poller.named(given.headers),
-    };
+    });
     const subject = { kind, id };
     const attempt = async () => outcomeOf(request, await this.#attempt(request, subject));
-    const { response } = await retrying(this.#context, request, attempt);
+    const response = await truthfully(request, retrying(this.#context, request, attempt), true);
     return response.status === 404 ? unlessOrphaned(this.#context, request, subject, response) : response;
   }
 
@@ -133,7 +133,7 @@ export class Heartbeats {
     key: string,
     view: GatewayView,
   ): Promise<UpstreamResponse | undefined> {
-    const { poller } = this.#context;
+    const { poller, pool } = this.#context;
     const askedMs = this.#nowMs();
     const lookup = {
       ...request,
@@ -156,6 +156,9 @@ export class Heartbeats {
     for (const agent of agents) {
       if (agent.Generation === undefined && nodeNamed(this.#context, agent.Name) === undefined)
         await poller.refresh();
+      const isListedAsDead =
+        poller.backend().kind === 'proconsul' && pool.byName(agent.Name)?.isAlive === false;
+      if (agent.Generation !== undefined && isListedAsDead) throw pending(subject);
       const route = { ...this.#routeTo(agent, askedMs), id: ID };
       const delivered = await this.#deliver(request, route);
       if (agent.Generation !== undefined && (delivered === undefined || delivered.status === 404))

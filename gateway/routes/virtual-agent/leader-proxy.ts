@@ -155,6 +155,12 @@ async function follow(
       response = await deliver(proxy, request, direction, agent, nodes[i], patience);
     } catch (error) {
       if (!(error instanceof ConsulError) || error.code === 'rate-limited') throw error;
+      if (i > 0 && request.kind.operation?.routing?.startsWith('remove-')) {
+        // The instance is gone from another agent, so this one's copy must not stay.
+        const key = agentKey(agent.Name);
+        response = await proxy.toLeader(request, { named: key, unreachable: [key] });
+        if (response.status < 400) continue;
+      }
       if (error.applied === 'no' || (request.kind.isRead && error.code !== 'timeout'))
         return without(agent.Name);
       if (patience === 'waits') throw error;

@@ -44,7 +44,8 @@ function failure(response: UpstreamResponse, text: string): Outcome {
   if (isInterrupted(text)) return { response, applied: 'unknown', isTransient: true };
   if (isNotApplied(text)) return { response, applied: 'no', isTransient: true };
   // The leader responds with 503 if a heartbeat that it has relayed is not confirmed.
-  return { response, applied: response.status === 503 ? 'unknown' : 'no', isTransient: false };
+  const isInDoubt = response.status === 503 && !text.includes(NOTHING_CHANGED);
+  return { response, applied: isInDoubt ? 'unknown' : 'no', isTransient: false };
 }
 
 /** Starts the record of what a write's upstream requests may have changed. */

@@ -189,9 +189,11 @@ function agentState({ agents, selection, tables }: Sources, node: string): Copy[
   const liveness = tables.checks.get(compoundKey(nameKey(node), SERF_HEALTH));
   if (member === undefined && liveness === undefined) return undefined;
   if (member ? member.status !== 'alive' : liveness?.Status === CRITICAL) return 'dead';
-  const { pool, unreachable } = selection;
+  const { named, pool, unreachable } = selection;
   if (pool !== undefined && !pool.includes(agentKey(node))) return 'outside';
-  return unreachable?.includes(agentKey(node)) ? 'unreachable' : 'live';
+  if (!unreachable?.includes(agentKey(node))) return 'live';
+  // The gateway names an agent only to have its copy removed without it.
+  return named === undefined ? 'unreachable' : 'dead';
 }
 
 function departedCopies({ agents, nowMs, tables }: Sources, { id, kind }: Subject): Found[] {

@@ -67,7 +67,8 @@ test("a refused registration does not name another team's service", async () => 
     const Check = { CheckID: `check-${n}`, TTL: '1h' };
     await register(ROOT, { ID: `hidden-${n}`, Name: 'a-hidden', Check });
     await register(ROOT, { ID: `known-${n}`, Name: 'a-known' });
-    for (const service of [{ ID: `hidden-${n}` }, { Check }])
+    // Through a gateway, a check whose ID is taken gets a derived one.
+    for (const service of [{ ID: `hidden-${n}` }, ...(url === gateway.url ? [] : [{ Check }])])
       expect(await register(team, { ...service, Name: 'b-web' })).toMatchObject({
         status: 403,
         text: 'Permission denied',

@@ -53,11 +53,11 @@ async function ownerOf(id: string): Promise<AgentMember> {
 
 test('services are distributed across all client agents and listed together', async () => {
   expect(new Set(await Promise.all(IDS.map((id) => register(id))))).toEqual(new Set([200]));
-  const shares = await Promise.all(clients().map(({ url }) => listed(url)));
-  expect(shares.flat().toSorted()).toEqual(IDS.toSorted());
-  for (const share of shares) expect(share.length).toBeGreaterThan(0);
   expect((await listed(gateway)).toSorted()).toEqual(IDS.toSorted());
-  await eventually(async () => (await catalog()).length === 20, 'all in the catalog');
+  expect(await catalog()).toHaveLength(20);
+  const shares = () => Promise.all(clients().map(({ url }) => listed(url)));
+  await expect.poll(async () => (await shares()).flat().toSorted()).toEqual(IDS.toSorted());
+  for (const share of await shares()) expect(share.length).toBeGreaterThan(0);
 });
 
 test('re-registering updates a service on its current agent', async () => {

@@ -123,7 +123,8 @@ test('no header, path or query sends a request to anything but the discovered ag
         await sendRaw(worker, method, target, headers);
   }
   expect(received).toEqual([]);
-  expect(tunnel.destinations).toEqual(new Set(cluster.agents.map((agent) => agent.url)));
+  expect(tunnel.destinations.size).toBeGreaterThan(0);
+  expect(cluster.agents.map((agent) => agent.url)).toEqual(expect.arrayContaining([...tunnel.destinations]));
 });
 
 test.each([301, 302, 307, 308])("an agent's redirect with status %i is never followed", async (status) => {

@@ -42,6 +42,7 @@ const PUBLIC: Readonly<Record<string, string>> = {
   'gatewayHealth gatewayReady': 'load balancer probes',
   watch: 'empty lists as events',
   'dnsResolve dnsQueryGet dnsQueryPost': 'NXDOMAIN',
+  'ConfigEntry.Home': "a datacenter's name",
 };
 const NAMES = Object.keys(PUBLIC).flatMap((names) => names.split(' '));
 /** `ACL.TokenResolve` authenticates by the token's secret, and the anonymous token's secret is public. */

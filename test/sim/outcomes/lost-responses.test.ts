@@ -8,6 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { textResponse, type UpstreamResponse } from '../../../gateway/http/message.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
 import { TOO_MANY_CONNECTIONS } from '../../../shared/http/connection-limit.ts';
+import { DIRECTION_STATUS } from '../../../shared/http/virtual-agent.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { localObjects, replicatedObjects } from '../permissions/objects.ts';
 import { MANAGEMENT, NODES, SecuredCluster } from '../secured/cluster.ts';
@@ -62,6 +63,8 @@ function interceptGateway() {
 
 async function requestFor(cluster, name, { method, path }) {
   const example = (await EXAMPLES[name]?.(cluster, name.toLowerCase())) ?? { body: {} };
+  // A gateway sends a token to an unlisted agent only if the request names it.
+  if (['agentReload', 'agentToken'].includes(name)) example.node = 'client1';
   const values = [...(example.path ?? [])];
   const target = path.replace(/\{\w+\}/g, () => values.shift() ?? name.toLowerCase());
   return {
@@ -102,7 +105,8 @@ test.each(Object.keys(AFTERMATHS))('a lost response, after which %s', async (aft
       hook.intercept = async (send, { method, target }) => {
         if (lost !== undefined) return AFTERMATHS[aftermath](send);
         const response = await send();
-        if (method !== request.method || target !== request.target) return response;
+        const isDirection = response.status === DIRECTION_STATUS;
+        if (method !== request.method || target !== request.target || isDirection) return response;
         lost = response;
         throw new UpstreamError('broken', 'other side closed');
       };
