@@ -209,6 +209,7 @@ export const HTTP_PERMISSIONS = {
   internalMemberReport: 'servers',
   internalConditions: 'servers',
   internalClocks: 'servers',
+  internalIdConflicts: 'servers',
   internalGatewayStatus: 'servers',
   internalHostBound: 'servers',
   internalMux: 'anybody',

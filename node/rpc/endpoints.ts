@@ -40,6 +40,7 @@ import {
 } from '../../shared/model/floating.ts';
 import { GatewayStatus } from '../../shared/model/gateway-status.ts';
 import { HistoryPage, HistorySearch } from '../../shared/model/history.ts';
+import { IdConflict } from '../../shared/model/id-conflicts.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
@@ -522,6 +523,7 @@ export const virtualAgentFloating = readEndpoint(
   orNull(ListedInstance),
   11,
 );
+export const virtualAgentConflicts = readEndpoint('VirtualAgent.Conflicts', {}, listOf(IdConflict), 11);
 export const virtualAgentOutputs = readEndpoint('VirtualAgent.Outputs', {}, listOf(RecentOutput), 11);
 /** The agents that have a service of their own with this ID, or with any if it is empty. */
 export const virtualAgentOwners = readEndpoint('VirtualAgent.Owners', { id: text() }, listOf(text()), 11);

@@ -556,6 +556,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   // The permissions depend on the instance that the leader finds; see `server/virtual-agent`.
   virtualAgentWrite: { needs: nothing },
   virtualAgentLocate: {},
+  virtualAgentConflicts: OPERATOR_READ,
   virtualAgentOutputs: {},
   virtualAgentOwners: {},
   // As at an agent, a service's entries need no permission on its node.

@@ -52,6 +52,7 @@ import { type BackupMonitor, monitorBackups } from './snapshot/backup-monitor.ts
 import { RestoreRun } from './snapshot/restore-run.ts';
 import { SnapshotPath } from './snapshot/snapshot-path.ts';
 import { Agents } from './virtual-agent/agents.ts';
+import { ConflictLog } from './virtual-agent/conflict-log.ts';
 import { virtualAgentReads } from './virtual-agent/reads.ts';
 import { type VirtualAgentParts, virtualAgentOperation } from './virtual-agent/writes.ts';
 import { collectWanGauges } from './wan-gauges.ts';
@@ -162,6 +163,7 @@ export class ServerCore {
     const virtualAgent: VirtualAgentParts = {
       context,
       agents: new Agents(lan),
+      conflicts: new ConflictLog(env.clock, options.log.named('virtual_agent')),
       sidecarPorts: { min: options.ports.sidecarMin, max: options.ports.sidecarMax },
       tables: local.tables,
       floating: () => leading(local.duties).floating,

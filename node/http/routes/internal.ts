@@ -29,6 +29,7 @@ import {
   migrationLedger,
   migrationUpdate,
   operatorClocks,
+  virtualAgentConflicts,
   writeSessionOpen,
 } from '../../rpc/endpoints.ts';
 import { filterByAcl } from '../authorize.ts';
@@ -96,6 +97,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   },
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
+  internalIdConflicts: (request) => leaderList(request, virtualAgentConflicts, {}),
   internalClocks: (request) => leaderList(request, operatorClocks, {}),
   internalConditions: (request) => leaderList(request, memberConditions, {}),
   internalMemberReport: async (request) =>

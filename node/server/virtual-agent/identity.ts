@@ -13,6 +13,7 @@ import { type ItemKind, itemKey } from '../../../shared/model/final-removals.ts'
 import type { Origin } from '../../state/records.ts';
 import {
   type Claim,
+  Conflict,
   type Copy,
   inState,
   isAnyHost,
@@ -192,8 +193,11 @@ function lateHook(question: Question, { origin }: Copy): ConsulError | undefined
   const isHook = action === 'remove' || action === 'change';
   if (!isHook || !origin?.predecessors?.some(({ address, untilMs }) => address === caller && nowMs < untilMs))
     return undefined;
-  return notFound(
-    `The ${subjectOf(question)} of this host has been replaced by another host's. ${NOTHING_CHANGED} To change the new one, send the request from another address, or after 10 minutes.`,
+  return new Conflict(
+    'late-hook',
+    notFound(
+      `The ${subjectOf(question)} of this host has been replaced by another host's. ${NOTHING_CHANGED} To change the new one, send the request from another address, or after 10 minutes.`,
+    ),
   );
 }
 
@@ -206,14 +210,20 @@ export function shares(
 
 function severalFit(question: Question, copies: readonly Copy[]): ConsulError {
   const problem = `this caller has several instances with the ${question.kind} ID ${JSON.stringify(question.id)}`;
-  return badRequest(`${ambiguityText({ problem, remedy: storedIds(question, copies) })} ${NOTHING_CHANGED}`);
+  return new Conflict(
+    'ambiguous',
+    badRequest(`${ambiguityText({ problem, remedy: storedIds(question, copies) })} ${NOTHING_CHANGED}`),
+  );
 }
 
 /** Clients register again after a 404, and recognize it by its first words. */
 function noneFits(question: Question, copies: readonly Copy[]): ConsulError {
   const { id, kind } = question;
-  return notFound(
-    `Unknown ${kind} ID ${JSON.stringify(id)}. Several hosts have used it, and none of their instances is this caller's. ${storedIds(question, copies)}`,
+  return new Conflict(
+    'no-fit',
+    notFound(
+      `Unknown ${kind} ID ${JSON.stringify(id)}. Several hosts have used it, and none of their instances is this caller's. ${storedIds(question, copies)}`,
+    ),
   );
 }
 

@@ -1,9 +1,10 @@
 /** A request to the virtual agent, and the facts about its ID. */
 
-import type { ConsulError } from '../../../shared/errors.ts';
+import { ConsulError } from '../../../shared/errors.ts';
 import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
 import type { ItemKind } from '../../../shared/model/final-removals.ts';
 import type { HeldInstance } from '../../../shared/model/floating.ts';
+import type { ConflictReason } from '../../../shared/model/id-conflicts.ts';
 import type { Mistake } from '../../../shared/model/instance-definition.ts';
 import type { Origin } from '../../state/records.ts';
 
@@ -65,6 +66,16 @@ export interface Copy {
   readonly origin?: Origin | undefined;
   /** Set for `left`. `isMember` means that gossip still knows the agent. */
   readonly departure?: { leftMs: number; isShared: boolean; mayReturn: boolean; isMember: boolean };
+}
+
+/** A refusal that the leader logs, because it tells of a mistake that its caller may never notice. */
+export class Conflict extends ConsulError {
+  readonly reason: ConflictReason;
+
+  constructor(reason: ConflictReason, { code, message, status }: ConsulError) {
+    super(code, status, message);
+    this.reason = reason;
+  }
 }
 
 export function inState(copies: readonly Copy[], ...states: readonly Copy['state'][]): Copy[] {

@@ -2,13 +2,19 @@
 
 import { unknownId } from '../../../shared/errors.ts';
 import { type Caller, has, reading } from '../../acl/caller.ts';
-import { virtualAgentLocate, virtualAgentOutputs, virtualAgentOwners } from '../../rpc/endpoints.ts';
+import {
+  virtualAgentConflicts,
+  virtualAgentLocate,
+  virtualAgentOutputs,
+  virtualAgentOwners,
+} from '../../rpc/endpoints.ts';
 import { SYNC_REFUSED_TAG, SYNC_STALLED_TAG } from '../../rpc/server-members.ts';
 import type { VirtualLookup, VirtualOutcome } from '../../rpc/virtual-agent-messages.ts';
 import { placedHere } from '../../state/catalog/floating-records.ts';
 import { compoundKey, keysUnder, nameKey } from '../../state/collections/byte-text.ts';
 import { LEADER_ONLY, type LiveRead, live } from '../local-endpoints.ts';
 import { copiesFor, questionAbout } from './copies.ts';
+import { incidentOf } from './incidents.ts';
 import { directionOf, refusalOf } from './outcomes.ts';
 import { resolve } from './resolve.ts';
 import type { VirtualAgentParts } from './writes.ts';
@@ -18,6 +24,7 @@ export function virtualAgentReads(parts: VirtualAgentParts): LiveRead[] {
   return [
     live(virtualAgentLocate, LEADER_ONLY, (lookup, caller) => locate(parts, lookup, caller)),
     live(virtualAgentOwners, LEADER_ONLY, ({ id }, caller) => owners(parts, id, caller)),
+    live(virtualAgentConflicts, LEADER_ONLY, (_, caller) => parts.conflicts.repeated(caller)),
     live(virtualAgentOutputs, LEADER_ONLY, (_, caller) =>
       parts
         .floating()
@@ -28,14 +35,17 @@ export function virtualAgentReads(parts: VirtualAgentParts): LiveRead[] {
 }
 
 function locate(
-  { agents, context, tables: current }: VirtualAgentParts,
+  { agents, conflicts, context, tables: current }: VirtualAgentParts,
   lookup: VirtualLookup,
   caller: Caller,
 ): VirtualOutcome {
   const [tables, nowMs] = [current(), context.env.clock.nowMs()];
   const sources = { agents, caller, nowMs, selection: lookup.selection, tables };
   const question = questionAbout(sources, lookup, lookup.caller, false);
-  const resolution = resolve(question, copiesFor(sources, question));
+  const copies = copiesFor(sources, question);
+  const resolution = resolve(question, copies);
+  const incident = incidentOf(sources, question, copies, resolution);
+  if (incident !== undefined) conflicts.add(incident);
   if (resolution.kind === 'refused') return refusalOf(resolution.error, [], resolution.isBrief);
   const direction = directionOf(tables, lookup, resolution);
   if (direction.Agents.length === 0) return refusalOf(unknownId(lookup.kind, lookup.id), resolution.warnings);

@@ -21,7 +21,7 @@ import {
 import { floatingRefusal, isOtherHost } from '../../../shared/instances/mistakes.ts';
 import { quoted } from '../../../shared/instances/passwords.ts';
 import { type Identity, identify } from './identity.ts';
-import { type Copy, inState, isAnyHost, isSameInstance, type Question } from './question.ts';
+import { Conflict, type Copy, inState, isAnyHost, isSameInstance, type Question } from './question.ts';
 
 export type Resolution = Meant | Refused;
 
@@ -119,8 +119,11 @@ function erasedAddress(
   floating: Copy | undefined,
 ): ConsulError | undefined {
   if (isExact || registration?.Address !== '' || !floating?.address) return undefined;
-  return badRequest(
-    `The registration would remove the address ${quoted(floating.address)}, because it replaces every field. Set Address, or change only some fields with PATCH /v1/agent/service/ID. ${NOTHING_CHANGED}`,
+  return new Conflict(
+    'erased-address',
+    badRequest(
+      `The registration would remove the address ${quoted(floating.address)}, because it replaces every field. Set Address, or change only some fields with PATCH /v1/agent/service/ID. ${NOTHING_CHANGED}`,
+    ),
   );
 }
 
@@ -182,7 +185,7 @@ function unavailability(
     if (unreachable.length > 0) return unavailable(unavailableText(subject));
     const refusal = floatingRefusal(registration.mistakes);
     if (!own.some(({ departure }) => departure?.mayReturn && departure.isMember))
-      return { kind: 'refused', error: badRequest(refusal) };
+      return { kind: 'refused', error: new Conflict('wrong-machine', badRequest(refusal)) };
     return unavailable(
       `An agent that has left may have this ID. If so, retry when it is back. ${NOTHING_CHANGED} Otherwise, correct the registration. ${refusal}`,
     );
@@ -268,7 +271,7 @@ function warningsOf(
 
 function ambiguous(explanation: Explanation, copies: readonly Copy[]): ConsulError {
   const shown = copies.filter(({ isNodeVisible }) => isNodeVisible).map(candidateOf);
-  return badRequest(ambiguityRefusal(explanation, shown, copies.length));
+  return new Conflict('ambiguous', badRequest(ambiguityRefusal(explanation, shown, copies.length)));
 }
 
 function candidateOf({ address, instance, node, state }: Copy): Candidate {

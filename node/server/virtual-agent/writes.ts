@@ -18,6 +18,7 @@ import { hasTtl } from '../leader/floating/check-tasks.ts';
 import type { FloatingCoordinator } from '../leader/floating/coordinator.ts';
 import type { Commit, Requester, ServerOperation } from '../local-endpoints.ts';
 import { type Applied, type Decision, decided, type FloatingWrite } from './command.ts';
+import type { ConflictLog } from './conflict-log.ts';
 import { copiesFor, type Sources } from './copies.ts';
 import {
   type Prepared,
@@ -26,6 +27,7 @@ import {
   prepareRegistration,
   type WriteSources,
 } from './floating-writes.ts';
+import { type Incident, incidentOf } from './incidents.ts';
 import { directionOf, refusalOf } from './outcomes.ts';
 import type { Copy, Question } from './question.ts';
 import { resolve } from './resolve.ts';
@@ -34,6 +36,7 @@ import { asMeant, claimsOf, mistakesIn, questionOf, subjectOfChange } from './wr
 
 export interface VirtualAgentParts extends Pick<WriteSources, 'agents' | 'context' | 'sidecarPorts'> {
   readonly tables: () => Tables;
+  readonly conflicts: ConflictLog;
   /** @throws ConsulError unless this server leads */
   readonly floating: () => FloatingCoordinator;
   readonly authorize: (name: string, args: unknown, caller: Caller) => void;
@@ -71,7 +74,10 @@ async function write(
 ): Promise<VirtualOutcome> {
   let decision: Decision;
   try {
-    decision = decide(parts, request, requester);
+    const incidents: Incident[] = [];
+    decision = decide(parts, request, requester, (incident) => incidents.push(incident));
+    // An invalid registration has replaced nothing.
+    for (const incident of incidents) parts.conflicts.add(incident);
   } catch (error) {
     if (error instanceof ConsulError && error.code !== 'not-leader' && error.code !== 'no-leader')
       return refusalOf(error);
@@ -102,7 +108,12 @@ async function write(
 }
 
 /** Synchronous, so that the decision and its log entry see the same state. @throws ConsulError */
-function decide(parts: VirtualAgentParts, request: VirtualWrite, { address, caller }: Requester): Decision {
+function decide(
+  parts: VirtualAgentParts,
+  request: VirtualWrite,
+  { address, caller }: Requester,
+  report: (incident: Incident) => void,
+): Decision {
   const { selection } = request;
   const tables = parts.tables();
   const change = asMeant(tables, request.change);
@@ -118,7 +129,10 @@ function decide(parts: VirtualAgentParts, request: VirtualWrite, { address, call
   };
   const question = questionOf(sources, change, address);
   const isOfNode = change.kind === 'add-check' && !change.check.ServiceID;
-  const resolution = resolve(question, isOfNode ? [] : copiesFor(sources, question));
+  const copies = isOfNode ? [] : copiesFor(sources, question);
+  const resolution = resolve(question, copies);
+  const incident = incidentOf(sources, question, copies, resolution);
+  if (incident !== undefined) report(incident);
   if (resolution.kind === 'refused')
     return { drops: [], outcome: refusalOf(resolution.error, [], resolution.isBrief) };
 

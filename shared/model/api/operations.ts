@@ -4,6 +4,7 @@ import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { CLOCKS_PATH, ClockList } from '../clocks.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { GATEWAY_STATUS_PATH, GatewayStatus } from '../gateway-status.ts';
+import { ID_CONFLICTS_PATH, IdConflict } from '../id-conflicts.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { CONDITIONS_PATH, GatewayCondition, MEMBER_REPORT_PATH, MemberReport } from '../member-report.ts';
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
@@ -127,6 +128,16 @@ export const INTERNAL_OPERATIONS = {
       listOf(LinkFinding),
       READ,
     ),
+  ),
+  internalIdConflicts: extension(
+    get(
+      ID_CONFLICTS_PATH,
+      'no-store',
+      'Lists the IDs for which requests keep being refused, or that hosts keep taking from each other.',
+      listOf(IdConflict),
+      ['dc'],
+    ),
+    11,
   ),
   internalClocks: extension(
     get(

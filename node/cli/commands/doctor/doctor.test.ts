@@ -401,6 +401,7 @@ describe('doctor', () => {
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
       'GET /v1/internal/proconsul/conditions': { body: [] },
       'GET /v1/internal/proconsul/clocks': { body: [] },
+      'GET /v1/internal/proconsul/id-conflicts': { body: [] },
       'GET /v1/internal/proconsul/definitions': { body: [] },
       'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },

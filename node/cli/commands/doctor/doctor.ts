@@ -10,6 +10,7 @@ import {
   POOL_PATH,
   reasonOf,
 } from '../../../../shared/model/api/support.ts';
+import { ID_CONFLICTS_PATH } from '../../../../shared/model/id-conflicts.ts';
 import { type ClusterLoad, LOAD_PATH } from '../../../../shared/model/load.ts';
 import { type ApiClient, createApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
@@ -242,12 +243,13 @@ async function collectFacts(
   const load =
     leader === '' ? undefined : await orSkipped('the busiest callers', client.get<ClusterLoad>(LOAD_PATH));
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
-  const [gatewayConditions, mistakes, failedDatacenters, replication] =
+  const [gatewayConditions, mistakes, idConflicts, failedDatacenters, replication] =
     leader === ''
       ? []
       : await Promise.all([
           orSkipped("the gateways' warnings", readGatewayConditions(client)),
           orSkipped('registrations', readMistakes(client, io.clock.nowMs())),
+          orSkipped('refused IDs', client.get<ClusterFacts['idConflicts']>(ID_CONFLICTS_PATH)),
           orSkipped(
             'other datacenters',
             readFailedDatacenters((path, query) => getInTime(client, path, query)),
@@ -292,6 +294,7 @@ async function collectFacts(
       losingLogLines: alive.filter(({ hasLostLogLines }) => hasLostLogLines).map(({ node }) => node),
       gatewayConditions,
       mistakes,
+      idConflicts,
       failedDatacenters,
       replication,
       hostBound,

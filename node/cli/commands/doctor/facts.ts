@@ -4,6 +4,7 @@ import type { ReplicationStatus } from '../../../../shared/model/acl.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import type { BackupReport } from '../../../../shared/model/backup-report.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
+import type { IdConflict } from '../../../../shared/model/id-conflicts.ts';
 import type { Mistake } from '../../../../shared/model/instance-definition.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import type { GatewayCondition } from '../../../../shared/model/member-report.ts';
@@ -127,6 +128,7 @@ export interface ClusterFacts {
   readonly losingLogLines?: readonly string[] | undefined;
   readonly load?: ClusterLoad | undefined;
   readonly mistakes?: readonly Mistake[] | undefined;
+  readonly idConflicts?: readonly IdConflict[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   readonly failedDatacenters?: readonly string[] | undefined;

@@ -30,7 +30,7 @@ import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
 import { IMPORTER_STOPPED, KEYS_NOT_MOVED, LEFT_IN_CONSUL, MIGRATION_CONFLICT } from './migration.ts';
 import { SERVICE_DOWN } from './outages.ts';
-import { REGISTRATION_MISTAKE } from './registrations.ts';
+import { ID_CONFLICT, REGISTRATION_MISTAKE } from './registrations.ts';
 import { BOOTSTRAP_LEFT_ON, DEV_MODE, HOSTNAMES_IN_METRICS, LEAVES_ON_STOP } from './risky-settings.ts';
 import {
   ALLOWED_BY_DEFAULT,
@@ -117,6 +117,7 @@ const ALL: readonly FindingKind[] = [
   UNKNOWN_NAME,
   HELD_REQUESTS,
   REGISTRATION_MISTAKE,
+  ID_CONFLICT,
   LARGE_SERVICES,
   NO_BACKUP,
   OLD_BACKUP,

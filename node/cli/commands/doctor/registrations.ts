@@ -1,6 +1,7 @@
-/** Finds the registrations that were accepted, but are probably mistakes. */
+/** Finds the registrations that are probably mistakes, and the requests by ID that keep being refused. */
 
 import { currentMistakes } from '../../../../shared/model/current-mistakes.ts';
+import { CONFLICT_TEXTS, type IdConflict } from '../../../../shared/model/id-conflicts.ts';
 import type { InstanceDefinition, Mistake } from '../../../../shared/model/instance-definition.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import { printable } from '../../../cli-runtime/table.ts';
@@ -13,6 +14,15 @@ export const REGISTRATION_MISTAKE: FindingKind = {
   when: 'An instance has a malformed address or port or a duration without a unit, or its ID has changed to another address and back within an hour. A single change is only a note.',
   remedy: 'Correct the definition and register it again.',
   find: ({ mistakes = [] }) => capped(mistakes.flatMap(({ IsNote, Text }) => (IsNote ? [] : Text))),
+};
+
+export const ID_CONFLICT: FindingKind = {
+  name: 'id-conflict',
+  severity: 'warning',
+  when: "Three times within the last hour, the leader has refused a gateway's request about one ID, or the ID has passed from a passing instance to another address.",
+  remedy:
+    'Give each instance its own ID and address. The response to a refused request names the remedy. If the caller is a proxy, set `GATEWAY_TRUSTED_PROXIES`.',
+  find: ({ idConflicts = [] }) => capped(idConflicts.map(conflictText)),
 };
 
 export function registrationNotes({ mistakes = [] }: ClusterFacts): readonly string[] {
@@ -31,4 +41,10 @@ export async function readMistakes(client: ApiClient, nowMs: number): Promise<Mi
       Text: printable(`${subject}: ${each.Text}`),
     }));
   });
+}
+
+function conflictText({ Callers, Count, ID, Kind, Reason }: IdConflict): string {
+  const texts: Readonly<Record<string, string>> = CONFLICT_TEXTS;
+  const from = Callers.length > 0 ? `, from ${Callers.join(', ')}` : '';
+  return printable(`${Kind} ${JSON.stringify(ID)}: ${texts[Reason] ?? Reason}, ${Count} times${from}`);
 }
