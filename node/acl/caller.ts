@@ -61,10 +61,14 @@ export const withGenericDenial = (permission: AclPermission): RequiredPermission
   refusal: GENERIC_DENIAL,
 });
 
-/** Write access to a service that the request does not name. A denial names it only if the caller may read it. */
-export function replacingService(caller: Caller, name: string): RequiredPermission {
-  const permission = writing('service', name);
-  return has(caller, reading('service', name)) ? permission : withGenericDenial(permission);
+const TAKEN = {
+  service: permissionDenied('another service has this ID'),
+  check: permissionDenied('another service has this check ID'),
+};
+
+/** Write access to the service that has an ID which a registration wants. The denial does not name it. */
+export function takingId(kind: keyof typeof TAKEN, holder: string): RequiredPermission {
+  return { ...writing('service', holder), refusal: TAKEN[kind] };
 }
 
 export function has({ authorizer }: Caller, { access, isExact, name, resource }: AclPermission): boolean {

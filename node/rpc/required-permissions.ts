@@ -18,6 +18,7 @@ import {
   naming,
   type RequiredPermission,
   reading,
+  takingId,
   withGenericDenial,
   writing,
 } from '../acl/caller.ts';
@@ -150,7 +151,9 @@ export function floatingRegistrationPermissions(
 ): readonly RequiredPermission[] {
   return parts.flatMap(({ service, checks }) => [
     ...instancePermissions(service),
-    ...replacing([facts.serviceName(node.Node, service.ID), ...facts.placedServices(service.ID)]),
+    ...[facts.serviceName(node.Node, service.ID), ...facts.placedServices(service.ID)].flatMap((name) =>
+      name === undefined ? [] : takingId('service', name),
+    ),
     ...floatingCheckPermissions({ id: service.ID, node: node.Node, set: checks }, facts),
   ]);
 }

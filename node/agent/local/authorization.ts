@@ -1,7 +1,7 @@
 /** Authorizes everything that a registration at this agent writes. */
 
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
-import { authorizationError, type Caller, replacingService, writing } from '../../acl/caller.ts';
+import { authorizationError, type Caller, has, reading, takingId, writing } from '../../acl/caller.ts';
 import { checkIdPermissions, instancePermissions } from '../../acl/registration-permissions.ts';
 import type { LocalState } from './local-state.ts';
 
@@ -21,15 +21,24 @@ export function authorizeRegistration(
   services: readonly Service[],
   checks: readonly HealthCheck[],
 ): void {
-  const owners = [
-    ...services.flatMap(({ ID }) => state.servicesLike(ID).map((old) => old.Service)),
-    ...checks.flatMap(({ CheckID }) => state.checksLike(CheckID).map((old) => old.ServiceName)),
-    ...(services.some(({ ID }) => ID.toLowerCase() === SERVER_SERVICE) ? [SERVER_SERVICE] : []),
+  const taking = (kind: 'service' | 'check', name: string) => {
+    if (name === '') return writing('node', nodeName);
+    // As in Consul, the denial names a service that the caller may read.
+    return has(caller, reading('service', name)) ? writing('service', name) : takingId(kind, name);
+  };
+  const replaced = [
+    ...services.flatMap(({ ID }) => state.servicesLike(ID).map((old) => taking('service', old.Service))),
+    ...checks.flatMap(({ CheckID }) =>
+      state.checksLike(CheckID).map((old) => taking('check', old.ServiceName)),
+    ),
+    ...(services.some(({ ID }) => ID.toLowerCase() === SERVER_SERVICE)
+      ? [taking('service', SERVER_SERVICE)]
+      : []),
   ];
   const refusal = authorizationError(caller, [
     ...services.flatMap(instancePermissions),
     ...checks.flatMap(({ CheckID, ServiceID }) => checkIdPermissions(nodeName, CheckID, ServiceID)),
-    ...owners.map((name) => (name === '' ? writing('node', nodeName) : replacingService(caller, name))),
+    ...replaced,
   ]);
   if (refusal !== undefined) throw refusal;
 }

@@ -1,5 +1,6 @@
 /** Collects the facts about an ID from the tables, from gossip and from the gateway. `resolve.ts` decides what follows. */
 
+import type { ConsulError } from '../../../shared/errors.ts';
 import { agentKey } from '../../../shared/http/virtual-agent.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import { itemKey } from '../../../shared/model/final-removals.ts';
@@ -10,7 +11,9 @@ import {
   authorizationError,
   type Caller,
   has,
+  naming,
   reading,
+  takingId,
   withGenericDenial,
   writing,
 } from '../../acl/caller.ts';
@@ -22,7 +25,7 @@ import { compoundKey, keysFrom, keysUnder, nameKey } from '../../state/collectio
 import type { Tables } from '../../state/tables.ts';
 import type { Agents } from './agents.ts';
 import { derivedId, shares } from './identity.ts';
-import type { Copy, Question } from './question.ts';
+import { Conflict, type Copy, type Question } from './question.ts';
 
 export interface Sources {
   readonly tables: Tables;
@@ -32,7 +35,7 @@ export interface Sources {
   readonly nowMs: number;
 }
 
-type Subject = Pick<Question, 'action' | 'id' | 'isExact' | 'kind'>;
+type Subject = Pick<Question, 'action' | 'id' | 'isExact' | 'kind' | 'registration'>;
 type Found = Omit<Copy, 'denial' | 'isExcluded' | 'isNodeVisible' | 'isVisible'>;
 
 /** @param address see `CallOptions.callerAddress` @param hasRead the request shows that its caller has read the instance */
@@ -216,13 +219,21 @@ function departedCopies({ agents, nowMs, tables }: Sources, { id, kind }: Subjec
 }
 
 /** A denial names a service only to a caller who may read it. */
-function withPermissions(caller: Caller, { action }: Subject, copy: Found): Copy {
+function withPermissions(caller: Caller, { action, registration }: Subject, copy: Found): Copy {
   const { Service: name } = copy.instance;
   const [resource, segment] = name === '' ? (['node', copy.node] as const) : (['service', name] as const);
   const isVisible = has(caller, reading(resource, segment));
   const needed = (action === 'read' ? reading : writing)(resource, segment);
-  const denial = authorizationError(caller, [isVisible ? needed : withGenericDenial(needed)]);
+  const denial = registration
+    ? registrationDenial(caller, registration.Service, name)
+    : authorizationError(caller, [isVisible ? needed : withGenericDenial(needed)]);
   return { ...copy, denial, isVisible, isNodeVisible: has(caller, reading('node', copy.node)) };
+}
+
+/** Only a caller that may register its own service learns that the ID is taken. */
+function registrationDenial(caller: Caller, own: string, holder: string): ConsulError | undefined {
+  const taken = authorizationError(caller, [takingId('service', holder)]);
+  return taken && (authorizationError(caller, [naming('service', own)]) ?? new Conflict('taken', taken));
 }
 
 function instanceOf(service: Service | undefined): Copy['instance'] {

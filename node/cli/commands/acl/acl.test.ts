@@ -420,5 +420,9 @@ test('explain shows the deciding rule and the missing rule', async () => {
   expect(await acl(['explain', 'key:read', 'a'], res(open))).toEqual(
     done('Allowed.\nNo rule matches: the default policy applies.\n'),
   );
+  expect((await acl(['explain', 'service:write', 'a'], res(open))).out).toContain(
+    'its ID belongs to another service',
+  );
+  expect((await acl(['explain', 'service:write', 'a'], res(refused))).out).not.toContain('its ID');
   expect((await acl(['explain', 'web'])).err).toContain('Expected RESOURCE:ACCESS');
 });

@@ -6,6 +6,9 @@ import { clientCommand } from '../../client-command.ts';
 import { text } from '../../command.ts';
 import { format } from './objects.ts';
 
+const TAKEN_IDS =
+  'A registration still gets 403 if its ID belongs to another service that this token may not write.\n';
+
 export const command = clientCommand({
   synopsis: 'Explains why a token is allowed or denied a permission',
   usage: `Usage: proconsul acl explain [options] RESOURCE:ACCESS [NAME]
@@ -34,7 +37,9 @@ export const command = clientCommand({
       [{ Resource, Segment, Access }],
     );
     if (explanation === undefined) throw new Error('the agent returned an empty response');
-    return flags.format === 'json' ? renderJson(explanation, true) : formatExplanation(explanation);
+    if (flags.format === 'json') return renderJson(explanation, true);
+    const mayRegister = explanation.Allow && permission.toLowerCase() === 'service:write';
+    return formatExplanation(explanation) + (mayRegister ? TAKEN_IDS : '');
   },
 });
 
