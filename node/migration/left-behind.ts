@@ -68,15 +68,15 @@ export function describeLeft({ id, node }: LeftInstance): string {
 
 /** One instance at a time: removing the node would also remove what was registered on it here. */
 export function removalCommand({ id, node }: LeftInstance): string {
-  return `proconsul catalog deregister -node=${quoted(node)} -service-id=${quoted(id)}`;
+  return `proconsul catalog deregister -node=${shellWord(node)} -service-id=${shellWord(id)}`;
 }
 
 export function nodeRemovalCommand(node: string): string {
-  return `proconsul catalog deregister -node=${quoted(node)} -whole-node`;
+  return `proconsul catalog deregister -node=${shellWord(node)} -whole-node`;
 }
 
 /** Control characters are escaped, because any replacement would name another instance. */
-function quoted(word: string): string {
+export function shellWord(word: string): string {
   if (/^[\w.:@/-]+$/.test(word)) return word;
   const escaped = (text: string) =>
     `'$'${[...Buffer.from(text)].map((byte) => `\\x${byte.toString(16)}`).join('')}''`;

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
-import { GATEWAY_PROGRAM } from '../../../launch/programs.ts';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../../launch/programs.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { Network } from '../../chaos/network.ts';
 import { documentedExamples, patternOf, withoutSpace } from '../../e2e/documented-commands.ts';
@@ -39,8 +39,13 @@ describe.runIf(canUseNamespaces() && ['curl', 'dig', 'jq'].every(hasTool))('a ga
       execFileSync('ip', ['-n', namespace, 'address', 'replace', `${address}/32`, 'dev', 'lo']);
     const server = { server: true, bootstrap_expect: 1, performance: { raft_multiplier: 1 } };
     for (const i of AGENTS.keys()) (await cluster.agent(`node${i}`, i === 0 ? server : {})).start();
-    const launcher = `#!/bin/sh\nexec '${process.execPath}' '${GATEWAY_PROGRAM}' "$@"\n`;
-    writeFileSync(join(cluster.folder, 'proconsul-gateway'), launcher, { mode: 0o755 });
+    for (const [name, program] of [
+      ['proconsul', AGENT_PROGRAM],
+      ['proconsul-gateway', GATEWAY_PROGRAM],
+    ])
+      writeFileSync(join(cluster.folder, name), `#!/bin/sh\nexec '${process.execPath}' '${program}' "$@"\n`, {
+        mode: 0o755,
+      });
     const options = {
       cwd: cluster.folder,
       env: { ...process.env, PATH: `${cluster.folder}:${process.env.PATH}` },
@@ -57,7 +62,21 @@ describe.runIf(canUseNamespaces() && ['curl', 'dig', 'jq'].every(hasTool))('a ga
       /old0.*old1/s.test(await shell(`curl -fsS http://${AGENTS[0]}:8500/v1/catalog/services`)),
     );
 
-    const examples = documentedExamples('guides/replacing-nginx.md');
+    const [diagnosis, ...examples] = documentedExamples('guides/replacing-nginx.md');
+    expect(await shell(diagnosis.commands)).toBe('none\n');
+    if (kind === 'Consul') {
+      for (const [i, agent] of AGENTS.slice(1).entries())
+        await shell(
+          `${put(agent, 'register')} -d '{"ID": "my host", "Name": "moved", "Address": "10.0.1.${i}", "Port": 80}'`,
+        );
+      const removal = /remove 10\.0\.1\.0:80 from node1: (.*)\n.*remove 10\.0\.1\.1:80 from node2/;
+      const [, command] = await eventually(
+        async () => removal.exec(await shell(diagnosis.commands)) ?? undefined,
+      );
+      await shell(command);
+      await eventually(async () => (await shell(diagnosis.commands)) === 'none\n');
+      await shell(put(AGENTS[2], 'deregister/my%20host'));
+    }
     const list = `curl -fsS $API/agent/services | jq -c keys`;
     const afterwards = [list, ...['old0', 'old1'].map((id) => put('10.0.0.10', `deregister/${id}`)), list];
     const steps = examples.map(({ commands }) => `${stepOf(commands)}\necho '${END}'`);

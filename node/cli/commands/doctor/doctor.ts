@@ -7,6 +7,7 @@ import type { Member } from '../../../../shared/model/agent.ts';
 import {
   absenceOf,
   isEndpointUnsupported,
+  NOT_IN_CONSUL,
   POOL_PATH,
   reasonOf,
 } from '../../../../shared/model/api/support.ts';
@@ -26,6 +27,7 @@ import { readUnknownHealth } from './client-faults.ts';
 import { readClocks } from './clocks.ts';
 import { readFailingLookups } from './consumers.ts';
 import { readFailedDatacenters } from './datacenters.ts';
+import { readDuplicateIds } from './duplicate-ids.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { isClusterFailure } from './failed-checks.ts';
 import type { FindingKind } from './finding.ts';
@@ -117,7 +119,7 @@ export async function diagnose(
   const gateway = await readQueriedGateway(client, io.clock);
   const { facts, unseen } =
     gateway?.serverError === undefined
-      ? await collectFacts(client, io)
+      ? await collectFacts(client, io, gateway !== undefined)
       : withoutConnection(gateway.serverError);
   const expiryErrors = [facts.serverError ?? '', ...unseen].filter(isExpiryError);
   const findings = findingsOf(FINDINGS, { ...facts, expiryErrors, gatewayClock: gateway?.clock });
@@ -182,12 +184,15 @@ function report(
 async function collectFacts(
   client: ApiClient,
   io: CliIo,
+  isGateway: boolean,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
   const unseen: string[] = [];
   const failedChecks: string[] = [];
   let lacksChecks = false;
+  let isConsul = false;
   const skip = (what: string, error: unknown): undefined => {
     unseen.push(`${what} (${reasonOf(error)})`);
+    isConsul ||= absenceOf(error) === NOT_IN_CONSUL;
     lacksChecks ||= absenceOf(error) !== undefined || isEndpointUnsupported(error);
     if (isClusterFailure(error)) failedChecks.push(what);
   };
@@ -205,7 +210,23 @@ async function collectFacts(
     client.get<Member[] | null>('/v1/agent/members'),
     orSkipped('other servers', client.get<PoolAgent[]>(POOL_PATH)),
   ]);
-  const target = await factsOf(client, io, orSkipped);
+  const duplicates =
+    isConsul && leader !== ''
+      ? await orSkipped('duplicate IDs', readDuplicateIds(client, isGateway))
+      : undefined;
+  if (duplicates?.isFiltered)
+    unseen.push('duplicate IDs of the nodes and services that the token cannot read');
+  const duplicateIds = duplicates?.messages;
+  // The catalog of any Consul can be read, but not the settings of an old one.
+  const examining = factsOf(client, io, orSkipped);
+  const target = await (isConsul ? orSkipped('the agents', examining) : examining);
+  if (target === undefined) {
+    const unknown = { agents: [], members: [], versions: [], autopilot: undefined };
+    return {
+      facts: { ...unknown, leader, duplicateIds, failedChecks: ['the agents'] },
+      unseen: unseen.sort(),
+    };
+  }
   const alive = (pool ?? []).filter(({ status }) => status === 'alive');
   const versions = alive.map(({ node, version = '' }) => ({ node, version }));
   const others = alive.filter(({ id, role }) => role === 'server' && id !== target.self.Config.NodeID);
@@ -295,6 +316,7 @@ async function collectFacts(
       gatewayConditions,
       mistakes,
       idConflicts,
+      duplicateIds,
       failedDatacenters,
       replication,
       hostBound,

@@ -129,6 +129,8 @@ export interface ClusterFacts {
   readonly load?: ClusterLoad | undefined;
   readonly mistakes?: readonly Mistake[] | undefined;
   readonly idConflicts?: readonly IdConflict[] | undefined;
+  /** Only read from Consul. */
+  readonly duplicateIds?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   readonly failedDatacenters?: readonly string[] | undefined;

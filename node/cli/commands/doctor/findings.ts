@@ -15,6 +15,7 @@ import { GATEWAY_SILENT, HEALTH_NOT_CURRENT, TOKEN_REJECTED } from './client-fau
 import { CLOCKS_DIFFER, WRONG_CLOCK } from './clocks.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { ACL_REPLICATION_STALLED, DATACENTER_FAILED } from './datacenters.ts';
+import { DUPLICATE_ID } from './duplicate-ids.ts';
 import { CHECK_FAILED } from './failed-checks.ts';
 import type { FindingKind } from './finding.ts';
 import {
@@ -118,6 +119,7 @@ const ALL: readonly FindingKind[] = [
   HELD_REQUESTS,
   REGISTRATION_MISTAKE,
   ID_CONFLICT,
+  DUPLICATE_ID,
   LARGE_SERVICES,
   NO_BACKUP,
   OLD_BACKUP,
