@@ -219,7 +219,7 @@ async function collectFacts(
   const duplicateIds = duplicates?.messages;
   // The catalog of any Consul can be read, but not the settings of an old one.
   const examining = factsOf(client, io, orSkipped);
-  const target = await (isConsul ? orSkipped('the agents', examining) : examining);
+  const target = await (duplicates ? orSkipped('the agents', examining) : examining);
   if (target === undefined) {
     const unknown = { agents: [], members: [], versions: [], autopilot: undefined };
     return {
