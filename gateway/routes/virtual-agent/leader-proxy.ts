@@ -161,8 +161,9 @@ async function follow(
         response = await proxy.toLeader(request, { named: key, unreachable: [key] });
         if (response.status < 400) continue;
       }
-      if (error.applied === 'no' || (request.kind.isRead && error.code !== 'timeout'))
-        return without(agent.Name);
+      // A registration replaces whatever the agent has made of it.
+      const isRepeatable = request.kind.isRead || request.kind.operation === OPERATIONS.agentServiceRegister;
+      if (error.applied === 'no' || (isRepeatable && error.code !== 'timeout')) return without(agent.Name);
       if (patience === 'waits') throw error;
       return unreachable(request, direction.Subject, agent.Name, true);
     }

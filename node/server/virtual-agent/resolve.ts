@@ -129,7 +129,12 @@ function erasedAddress(
 
 function withoutOwnCopy(question: Question, all: readonly Copy[]): ConsulError | undefined {
   const { action, id } = question;
-  const blocking = inState(all, 'floating', 'live', ...(action === 'register' ? [] : ['dead' as const]));
+  const blocking = inState(
+    all,
+    'floating',
+    'live',
+    ...(action === 'register' ? [] : (['dead', 'migrated'] as const)),
+  );
   const denial = blocking.find((copy) => copy.denial !== undefined && !copy.isExcluded)?.denial;
   if (denial !== undefined) return denial;
   if (inState(blocking, 'live').some(({ isExcluded }) => isExcluded))

@@ -120,16 +120,16 @@ describe.each([STANDALONE, WORKER])('$name', (runtime) => {
     await eventually(async () => (await nodesWith(id)).length === 0);
   });
 
-  test('the removal of the floating twin that a client has registered meanwhile removes the original too', async () => {
+  test('a registration replaces it for good, although only the gateway has lost its link', async () => {
     const id = idOf('twin');
     await registerAtClient(id);
     await untilReachable(id);
     link.set('resetting');
     expect((await put('service/register', service(id))).status).toBe(200);
     const reply = await put(`service/deregister/${id}`);
-    expect([reply.status, warningsOf(reply)]).toEqual([200, expect.stringMatching(DROPPED_ON_RETURN)]);
-    expect(await nodesWith(id)).toEqual([]);
     link.set('open');
+    expect([reply.status, warningsOf(reply), await nodesWith(id)]).toEqual([200, '', []]);
+    await untilDropped(id);
   });
 
   test('after SIGKILL it gets 503 until the agent is dead, and the agent drops it when it returns', async () => {

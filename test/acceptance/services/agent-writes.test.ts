@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import type { Member } from '../../../launch/member.ts';
 
@@ -70,7 +70,7 @@ describe('an ID on several agents', () => {
     ['service/deregister/ne'],
     ['service/maintenance/ne?enable=true'],
     ['service/recheck/ne'],
-    ['service/register', { Name: 'ne', Address: '198.51.100.9' }],
+    ['service/register', { ID: 'ne', Name: 'ne', Address: '198.51.100.9' }],
     ['check/register', { Name: 'more', ServiceID: 'ne', TTL: '1h' }],
     ['check/fail/service:ne'],
     ['check/deregister/service:ne'],
@@ -164,6 +164,7 @@ describe('mistakes', () => {
     const accepted = { ...OK, warning: expect.stringContaining(text) };
     expect(await put(strict, 'service/register', { Name: 'floats', ...fields })).toEqual(accepted);
     expect(await put(cluster.clients[0], 'service/register', { Name: 'own', ...fields })).toEqual(accepted);
+    onTestFinished(() => put(strict, 'service/deregister/floats'));
     const report = await doctor();
     for (const subject of ['"floats"', '"own" on client1']) expect(report).toContain(`${subject}: ${text}`);
     // A file's durations must have a unit.

@@ -42,7 +42,7 @@ async function start(cluster, builds) {
 }
 
 test.each([
-  ['server', [PREVIOUS, CURRENT, CURRENT, CURRENT]],
+  ['server', [PREVIOUS, CURRENT, CURRENT, PREVIOUS]],
   ['client agents', [CURRENT, PREVIOUS, PREVIOUS, CURRENT]],
   ['gateway', [CURRENT, CURRENT, CURRENT, PREVIOUS]],
 ])('failures and heartbeats are published beside the previous %s', async (_, builds) => {

@@ -10,7 +10,7 @@ import { nameKey } from '../../../state/collections/byte-text.ts';
 import { isNodeFailed, isTaken } from '../../../state/floating/floating.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { mayHost } from '../../floating-hosts.ts';
-import { fitFor, type Host, homesOf, successors } from './hosts.ts';
+import { fitFor, type Host, homesOf, machineOf, successors } from './hosts.ts';
 import type { FloatingParts } from './parts.ts';
 
 /** The members by name, in any status. */
@@ -45,6 +45,11 @@ export function chooseHost(
   if (kept !== undefined) return kept;
 
   const record = { id, node: '', generation: 0, since: 0, parts };
+  // No other agent can check the service's machine, so its own takes it while draining, or refuses it.
+  const machine = homesOf(record, hosts.all()).length === 0 ? machineOf(record) : undefined;
+  const home = machine === undefined ? undefined : hosts.all().find(({ address }) => address === machine);
+  const unwilling = home && live(home.name);
+  if (unwilling !== undefined) return unwilling;
   const names = candidates(floating, record, receiver, members).map(({ name }) => name);
   // Draining agents are the last resort.
   for (const name of [...names, receiver, ...hosts.all().map((host) => host.name)]) {

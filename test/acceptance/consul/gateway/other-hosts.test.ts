@@ -31,17 +31,22 @@ describe.each([['Proconsul'], ...(program ? [['Consul', program]] : [])])(
       await cluster?.stop();
     });
 
-    test("a pod that uses Consul's npm client replaces its predecessor after a failure, or with an ID", async () => {
+    test("a pod that uses Consul's npm client is never refused, and replaces its predecessor with an ID", async () => {
       const register = (address, fields = {}) =>
         npm.agent.service.register({ name: 'pod', address, port: 80, check: { ttl: '1h' }, ...fields });
       await register('192.0.2.1');
       await npm.agent.check.pass('service:pod');
-      await expect(register('192.0.2.2')).rejects.toMatchObject(refusal('set "ID": "pod"'));
-      await npm.agent.check.fail({ id: 'service:pod', note: 'crashed' });
       await register('192.0.2.2');
       await npm.agent.check.pass('service:pod');
+      const passing = async () =>
+        (await cluster.call(cluster.servers[0], 'health/service/pod?passing')).map(
+          ({ Service }) => Service.Address,
+        );
+      await npm.agent.check.fail({ id: consul ? 'service:pod' : 'service:pod@192.0.2.1', note: 'crashed' });
+      await npm.agent.check.pass('service:pod');
+      await expect.poll(passing).toEqual(['192.0.2.2']);
       await register('192.0.2.3', { id: 'pod' });
-      await expect.poll(() => addressesOf('pod')).toEqual(['192.0.2.3']);
+      await expect.poll(() => addressesOf('pod')).toEqual([...(consul ? [] : ['192.0.2.2']), '192.0.2.3']);
     });
 
     test("a pod that uses Proconsul's client is never refused", async () => {
