@@ -3,6 +3,8 @@
 import { backoffMs } from '../async/backoff.ts';
 import { UNCOUNTED } from '../consumers/header.ts';
 import { type Clock, pause, randomUuid } from '../env.ts';
+import { renderJson } from '../formats/json.ts';
+import { STORED_ID_HEADER } from '../http/stored-id-header.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceRegistration } from '../model/requests.ts';
 import { createAgentClient } from './agent.ts';
@@ -43,7 +45,7 @@ export interface RegisterOptions {
  * process.once('SIGTERM', () => registration.close());
  */
 export interface Registration extends Resource {
-  /** The service ID. */
+  /** The ID under which the instance is stored. A gateway derives it from the requested one if another host has that. */
   readonly id: string;
 }
 
@@ -90,8 +92,18 @@ export async function register(
     DeregisterCriticalServiceAfter: `${deregisterAfterMs}ms`,
   };
   const definition = { ...service, ID: id, Address, Checks: [...(service.Checks ?? []), check] };
+  let storedId = id;
   // Never aborted, so that a deregistration cannot overtake it.
-  const create = () => services.register(definition, { replacesChecks: true });
+  const create = async () => {
+    const { headers } = await calls.send({
+      method: 'PUT',
+      path: '/v1/agent/service/register',
+      query: { 'replace-existing-checks': true },
+      body: renderJson(definition, false),
+    });
+    const derived = headers.get(STORED_ID_HEADER.toLowerCase());
+    storedId = derived ? decodeURI(derived) : id;
+  };
   const closing = new AbortController();
   const intervalMs = ttlMs / 3;
   const watchesPort = Boolean(service.Port) && options.hold !== false;
@@ -131,15 +143,15 @@ export async function register(
     closing.abort();
     try {
       await heartbeats;
-      await retryIfProxyFull(clock, clock.monotonicMs() + RETRY_MS, () => services.deregister(id)).catch(
-        (error: unknown) => isUnknown(error) || onError(error),
-      );
+      await retryIfProxyFull(clock, clock.monotonicMs() + RETRY_MS, () =>
+        services.deregister(storedId),
+      ).catch((error: unknown) => isUnknown(error) || onError(error));
     } finally {
       // Last, so that an orderly shutdown is not reported as a crash.
       held?.close();
     }
   });
-  const instance = { name: Name, id, hasFixedId: Boolean(service.ID) };
+  const instance = { name: Name, id: storedId, hasFixedId: Boolean(service.ID) };
   try {
     await withTimeout(clock, timeoutMs, options.signal, (signal) => untilPassing(calls, instance, signal));
   } catch (error) {
@@ -147,7 +159,12 @@ export async function register(
     options.signal?.throwIfAborted();
     throw error;
   }
-  return { id, ...registration };
+  return {
+    get id() {
+      return storedId;
+    },
+    ...registration,
+  };
 }
 
 /** Repeats an idempotent request until the monotonic time `endMs`, while a proxy or agent has no connection for it. */

@@ -55,9 +55,6 @@ export const Placed = struct('Where heartbeats go from now on.', {
 });
 export type Placed = Static<typeof Placed>;
 
-/** In the response to a registration: the percent-encoded ID that it is stored under, if that is derived. */
-export const STORED_ID_HEADER = 'X-Proconsul-Stored-Id';
-
 /** In a heartbeat: the generation of the placement that the agent should apply first, or 0. */
 export const GENERATION_HEADER = 'x-proconsul-generation';
 

@@ -2,6 +2,7 @@
 
 import { unescape as unescapeQuery } from 'node:querystring';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
+import { STORED_ID_HEADER } from '../../../shared/http/stored-id-header.ts';
 import {
   AGENT_HEADER,
   ASSIGNED_NODE_HEADER,
@@ -11,7 +12,6 @@ import {
   GatewayView,
   PLACED_HEADER,
   RETRY_AFTER,
-  STORED_ID_HEADER,
   UPGRADE_SERVERS,
   VIRTUAL_HEADER,
 } from '../../../shared/http/virtual-agent.ts';
