@@ -98,10 +98,12 @@ export function withStoredIds(change: InstanceChange, question: Question, meant:
   const warnings = [
     ...(suffix !== undefined && floating === undefined
       ? [
-          `Another host has the ID ${quoted(question.id)}, so this instance is stored as ${quoted(id)}. Requests from its host can use either.`,
+          `Another host has the ID ${JSON.stringify(question.id)}, so this instance is stored as ${JSON.stringify(id)}. Requests from its host can use either.`,
         ]
       : []),
-    ...retired.map((copy) => `This registration has replaced ${quoted(copy.id)} at ${quoted(copy.address)}.`),
+    ...retired.map(
+      (copy) => `This registration has replaced ${JSON.stringify(copy.id)} at ${quoted(copy.address)}.`,
+    ),
   ];
   const storedId = suffix === undefined ? undefined : id;
   return { change: { ...change, definition }, storedId, origin, sharing: { ...sharing, warnings } };
