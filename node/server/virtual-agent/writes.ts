@@ -12,6 +12,7 @@ import { placedService } from '../../state/catalog/floating-records.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../state/records.ts';
 import type { Tables } from '../../state/tables.ts';
+import { formerOrigin } from '../../state/undo/capture.ts';
 import { isRefused, resultOf } from '../commands/commands.ts';
 import { withoutOtherTokens } from '../floating-hosts.ts';
 import { hasTtl } from '../leader/floating/check-tasks.ts';
@@ -151,8 +152,12 @@ function decide(
 
   const { change: stored, sharing, storedId, origin } = withStoredIds(change, question, resolution);
   let prepared: Prepared;
-  if (stored.kind === 'register') prepared = prepareRegistration(sources, request, stored, origin);
-  else if (floating !== undefined) prepared = prepareChange(sources, stored, floating);
+  if (stored.kind === 'register') {
+    // An undo gives the instance back to its host.
+    const former =
+      stored.isRestored && floating === undefined ? formerOrigin(tables, resolution.id) : undefined;
+    prepared = prepareRegistration(sources, request, stored, former ?? origin);
+  } else if (floating !== undefined) prepared = prepareChange(sources, stored, floating);
   else if (question.action === 'remove' && drops.length > 0 && !('cas' in change))
     prepared = { write: undefined, warnings: [] };
   else return { drops: [], outcome: refusalOf(unknownError(sources, change, question), warnings) };

@@ -15,7 +15,7 @@ import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysFrom, keysUnder, nameKey } from '../collections/byte-text.ts';
 import type { FloatingRecord, InstanceRecord, KvRecord } from '../records.ts';
 import type { Tables } from '../tables.ts';
-import type { FloatingValue } from './records.ts';
+import { type FloatingValue, OBJECT_TYPES } from './records.ts';
 import { addRevision, undoState } from './revisions.ts';
 
 /** A semaphore's earlier list of holders would admit more of them than its limit. */
@@ -51,7 +51,10 @@ export function captureFloating(
   addRevision(change, 'floating', nameKey(before.id), { floating }, after === undefined);
 }
 
-export function floatingValue(tables: Tables, { node, generation, parts }: FloatingRecord): FloatingValue {
+export function floatingValue(
+  tables: Tables,
+  { node, generation, origin, parts }: FloatingRecord,
+): FloatingValue {
   const withCatalogTags = (part: FloatingPart): FloatingPart => {
     const { service } = part;
     const key = service.EnableTagOverride && compoundKey(nameKey(node), nameKey(service.ID));
@@ -66,7 +69,14 @@ export function floatingValue(tables: Tables, { node, generation, parts }: Float
     parts: parts.map(withCatalogTags).map(definedPart),
     maintenance: maintenance?.Notes ?? '',
     ...(maintenanceEnd && { maintenanceEnd }),
+    ...(origin?.sharedIds && { origin: { caller: origin.caller, sharedIds: origin.sharedIds } }),
   };
+}
+
+/** Whose a deregistered service was, if it shared an ID. Its definition does not tell. */
+export function formerOrigin({ undo }: Tables, id: string): FloatingValue['origin'] {
+  const value = undo.get(OBJECT_TYPES.floating + nameKey(id))?.at(-1)?.value;
+  return value && 'floating' in value ? value.floating.origin : undefined;
 }
 
 function definedPart({ service, checks }: FloatingPart): StoredService {

@@ -4,7 +4,7 @@ import type { StoredService } from '../../../shared/instances/stored-definition.
 import type { AclPolicy, AclRole } from '../../../shared/model/acl.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
-import type { KvRecord } from '../records.ts';
+import type { KvRecord, Origin } from '../records.ts';
 
 /** The leader's settings, which travel in the log so that all servers keep the same values. */
 export interface UndoSettings {
@@ -28,6 +28,8 @@ export interface FloatingValue {
   /** The reason for maintenance mode, or ''. */
   readonly maintenance: string;
   readonly maintenanceEnd?: string;
+  /** Set if it shared an ID with other hosts. */
+  readonly origin?: Pick<Origin, 'caller' | 'sharedIds'>;
 }
 
 /** Shares its memory with the record that it was. */
