@@ -3,7 +3,7 @@
 import { ConsulError, SERVICE_MODIFIED, serviceModified, unknownId } from '../../../shared/errors.ts';
 import { agentKey, type Placed } from '../../../shared/http/virtual-agent.ts';
 import { itemKey } from '../../../shared/model/final-removals.ts';
-import type { Caller } from '../../acl/caller.ts';
+import { type Caller, has, writing } from '../../acl/caller.ts';
 import { prepareCheck } from '../../definitions/prepare.ts';
 import { virtualAgentWrite } from '../../rpc/endpoints.ts';
 import { REJECTED_TOKEN_TAG, SYNC_REFUSED_TAG } from '../../rpc/server-members.ts';
@@ -169,7 +169,13 @@ function decide(
     warnings: [...prepared.warnings, ...mistakes, ...warnings, ...sharing.warnings],
     ...(storedId && { storedId }),
   };
-  const { retired, shared } = sharing;
+  const { retired } = sharing;
+  // The mark changes another placement as a whole, which may have a sidecar that is not the caller's.
+  const shared = sharing.shared.filter(({ serviceId }) =>
+    (tables.floatingByService.get(nameKey(serviceId))?.parts ?? []).every(({ service }) =>
+      has(caller, writing('service', service.Service)),
+    ),
+  );
   return {
     ...(prepared.write && { write: prepared.write }),
     drops,
