@@ -71,9 +71,12 @@ test("a refused registration does not name another team's service", async () => 
     for (const service of [{ ID: `hidden-${n}` }, ...(url === gateway.url ? [] : [{ Check }])])
       expect(await register(team, { ...service, Name: 'b-web' })).toMatchObject({
         status: 403,
-        text: 'Permission denied',
+        text: `Permission denied: another service has this ${'ID' in service ? 'ID' : 'check ID'}`,
       });
-    expect((await register(team, { ID: `known-${n}`, Name: 'b-web' })).text).toContain('on "a-known"');
+    // As in Consul, an agent names a service that the caller may read.
+    expect((await register(team, { ID: `known-${n}`, Name: 'b-web' })).text).toContain(
+      url === gateway.url ? 'another service has this ID' : 'on "a-known"',
+    );
   }
 });
 
