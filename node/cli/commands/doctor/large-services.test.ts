@@ -35,3 +35,16 @@ test.each([
     expect((await readLargeServices(client, { DNSPort: 8600 })).messages).toHaveLength(count);
   },
 );
+
+test('instances that have no DNS records do not count', async () => {
+  const entries = Array(4).fill({ Service: {}, Checks: [], HasNoAddress: true });
+  const send = async ({ path }) => ({
+    status: 200,
+    headers: new Headers(),
+    bytes: Buffer.from(
+      JSON.stringify(path.endsWith('/services') ? [{ Name: 'monitor', InstanceCount: 4 }] : entries),
+    ),
+  });
+  const get = async () => ({ Consumers: [{ Protocol: 'dns' }], Gaps: [] });
+  expect((await readLargeServices({ send, get }, { DNSPort: 8600 })).messages).toEqual([]);
+});

@@ -42,7 +42,7 @@ export async function readLargeServices(
     const path = `/v1/health/service/${encodeURIComponent(Name)}`;
     const { bytes } = await client.send({ method: 'GET', path, headers: UNCOUNTED });
     const entries = JSON.parse(new TextDecoder().decode(bytes)) as HealthEntry[];
-    const healthy = entries.filter((entry) => isHealthy(entry, false)).length;
+    const healthy = entries.filter((entry) => !entry.HasNoAddress && isHealthy(entry, false)).length;
     const isScraped = entries.every(({ Service }) => Service.Tags?.includes(SCRAPE_TAG));
     if (healthy > limit && (await mayBeResolved(client, Name, isScraped)))
       messages.push(
