@@ -14,7 +14,6 @@ import {
   naming,
   reading,
   takingId,
-  withGenericDenial,
   writing,
 } from '../../acl/caller.ts';
 import type { Selection } from '../../rpc/virtual-agent-messages.ts';
@@ -218,7 +217,7 @@ function departedCopies({ agents, nowMs, tables }: Sources, { id, kind }: Subjec
   });
 }
 
-/** A denial names a service only to a caller who may read it. */
+/** As at an agent, the denial of a request by ID names the service. */
 function withPermissions(caller: Caller, { action, registration }: Subject, copy: Found): Copy {
   const { Service: name } = copy.instance;
   const [resource, segment] = name === '' ? (['node', copy.node] as const) : (['service', name] as const);
@@ -226,7 +225,7 @@ function withPermissions(caller: Caller, { action, registration }: Subject, copy
   const needed = (action === 'read' ? reading : writing)(resource, segment);
   const denial = registration
     ? registrationDenial(caller, registration.Service, name)
-    : authorizationError(caller, [isVisible ? needed : withGenericDenial(needed)]);
+    : authorizationError(caller, [needed]);
   return { ...copy, denial, isVisible, isNodeVisible: has(caller, reading('node', copy.node)) };
 }
 
