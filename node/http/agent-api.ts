@@ -219,7 +219,7 @@ export interface HasHeaders {
 /** The requests that only the gateways of 0.11.0 send, and the writes that its servers know. */
 export interface PreviousRelease {
   isItsGateway(request: HasHeaders): boolean;
-  /** The response if the gateway has guessed that an agent's own service is new. */
+  /** The response if the gateway has guessed that the ID is new. */
   refuseClaim(request: HasHeaders): Reply | undefined;
   register(
     request: HasHeaders,

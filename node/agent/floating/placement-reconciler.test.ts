@@ -206,13 +206,6 @@ describe('registering', () => {
     expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
   });
 
-  it('refuses a claim that only another agent could accept', async () => {
-    const script = web({ Checks: [{ CheckID: 'run', Name: 'run', ScriptArgs: ['true'], Interval: 1e9 }] });
-    expect(await failure(n1.previousRelease.place(CALLER, script, FLOATING))).toMatch(/Scripts are disabled/);
-    const claim = n1.previousRelease.place(CALLER, script, { ...FLOATING, isClaim: true });
-    expect(await failure(claim)).toMatch(/another agent may have/);
-  });
-
   it('directly converts a floating service to a local one', async () => {
     await n1.previousRelease.place(CALLER, web(), FLOATING);
     await n1.registerService(CALLER, web({ Port: 81 }), DIRECT);

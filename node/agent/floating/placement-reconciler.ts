@@ -89,7 +89,7 @@ export interface PlacementReconcilerOptions
 
 type Credentials = Pick<AgentCaller, 'token' | 'address' | 'requestId' | 'needsUniqueChecks'>;
 
-interface RegistrationConditions extends Pick<FloatingRegistration, 'stays' | 'isClaim' | 'reclaimedFrom'> {
+interface RegistrationConditions extends Pick<FloatingRegistration, 'stays' | 'reclaimedFrom'> {
   /** The expected generation. */
   readonly cas?: number | undefined;
 }
@@ -217,7 +217,7 @@ export class PlacementReconciler {
     parts: FloatingPart[],
     replaceChecks: boolean,
     caller: Credentials,
-    { cas: generation, stays, isClaim, reclaimedFrom }: RegistrationConditions = {},
+    { cas: generation, stays, reclaimedFrom }: RegistrationConditions = {},
   ): Promise<void> {
     const { env } = this.#options;
     const node = registerRequest(this.#options.node(), undefined, [], true);
@@ -228,7 +228,6 @@ export class PlacementReconciler {
       replaceChecks,
       ...cas,
       ...(stays && { stays }),
-      ...(isClaim && { isClaim }),
       ...(reclaimedFrom && { reclaimedFrom }),
     };
     let options = this.#callFor(caller);

@@ -17,14 +17,13 @@ export class PlacementWriter {
   }
 
   /** @throws ConsulError 400 if a check ID is taken */
-  async register(
+  register(
     registration: FloatingRegistration,
     options: CallOptions,
     needsUniqueChecks = false,
   ): Promise<PlacedService> {
     const args = { ...registration, ...(needsUniqueChecks && { needsUniqueChecks }) };
-    const placed = this.#backend.write(floatingRegister, args, options);
-    return withOwnParts(await placed.catch(asAmbiguous), registration);
+    return this.#backend.write(floatingRegister, args, options).catch(asAmbiguous);
   }
 
   /** @throws ConsulError 400 if a check ID is taken */
@@ -44,11 +43,6 @@ export class PlacementWriter {
       options,
     );
   }
-}
-
-/** The result of a claim omits the parts of a new service. */
-function withOwnParts(placed: PlacedService, { isClaim, parts }: FloatingRegistration): PlacedService {
-  return isClaim && placed.parts.length === 0 ? { ...placed, parts } : placed;
 }
 
 function asAmbiguous(error: unknown): never {

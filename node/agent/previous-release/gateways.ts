@@ -5,7 +5,7 @@
 
 import { invalidPort, isPortInRange } from '../../../shared/catalog/service-ports.ts';
 import type { Env } from '../../../shared/env.ts';
-import { badRequest, ConsulError, messageOf } from '../../../shared/errors.ts';
+import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { Machine } from '../../../shared/instances/machine-checks.ts';
@@ -37,7 +37,7 @@ import { SCRIPTS_TAG } from '../../rpc/server-members.ts';
 import type { PlaceService } from './place-service.ts';
 import type { PlacementProgress } from './placement-progress.ts';
 
-/** The gateway has not looked the ID up. The agent responds with `CLAIM_REFUSED` if another agent may have it. */
+/** The gateway has not looked the ID up. It does so after `CLAIM_REFUSED`. */
 const CLAIM_HEADER = 'x-proconsul-claim';
 /** The servers are to decide between simultaneous registrations of a check ID. */
 const UNIQUE_CHECKS_HEADER = 'x-proconsul-unique-checks';
@@ -62,9 +62,8 @@ interface Parts {
 export function previousRelease(parts: Parts): PreviousRelease {
   const { local, place, progress } = parts;
   return {
-    isItsGateway: (request) =>
-      isClaim(request) || needsUniqueChecks(request) || unreachableAgentOf(request) !== undefined,
-    refuseClaim: (request) => (isClaim(request) ? LOOK_IT_UP : undefined),
+    isItsGateway: (request) => needsUniqueChecks(request) || unreachableAgentOf(request) !== undefined,
+    refuseClaim: (request) => (request.header(CLAIM_HEADER) === '1' ? LOOK_IT_UP : undefined),
 
     async register(request, caller, { cas, definition, isRestored, replacesChecks }) {
       const present = local.services().get(idOf(definition));
@@ -73,8 +72,6 @@ export function previousRelease(parts: Parts): PreviousRelease {
         isPortInRange(definition.Port) ||
         isRestored ||
         (await storedFloating(parts, caller.token, idOf(definition)))?.Port === definition.Port;
-      // The ID may be that of another agent's own service, which describes the right machine or already has the port.
-      if ((mistakes.length > 0 || !hasValidPort) && isClaim(request)) return LOOK_IT_UP;
       if (!hasValidPort) throw invalidPort(definition.Port);
       if (mistakes.length > 0 && !isRestored)
         throw await registrationRefusal(parts, caller.token, definition, mistakes);
@@ -85,20 +82,16 @@ export function previousRelease(parts: Parts): PreviousRelease {
         replacesChecks,
         cas,
         isRelayed: unreachableAgentOf(request) !== undefined,
-        isClaim: isClaim(request),
         gateway: gatewayOf(request),
       });
       const warnings = [
         ...mistakesOf(definition, cas === undefined ? present?.Address : undefined),
         ...mistakes,
       ];
-      // A response instead of an error, which would be logged.
       return done(
         placed,
         warnings.map(({ Text }) => Text),
-      ).catch((error: unknown) =>
-        messageOf(error).endsWith(CLAIM_REFUSED.text) ? LOOK_IT_UP : explainKeyRefusal(error),
-      );
+      ).catch(explainKeyRefusal);
     },
 
     async addCheck(request, caller, check) {
@@ -137,10 +130,6 @@ export function previousRelease(parts: Parts): PreviousRelease {
       };
     },
   };
-}
-
-function isClaim(request: HasHeaders): boolean {
-  return request.header(CLAIM_HEADER) === '1';
 }
 
 function needsUniqueChecks(request: HasHeaders): boolean {

@@ -1,10 +1,9 @@
 /** Registers a floating service as in 0.11.0: this agent validates it, and has the servers place it here. */
 
 import { ANY_KEY } from '../../../shared/catalog/meta-keys.ts';
-import { refused } from '../../../shared/errors.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
-import { type PreparedService, prepareService } from '../../definitions/prepare.ts';
+import type { FloatingPart } from '../../../shared/model/floating.ts';
+import { prepareService } from '../../definitions/prepare.ts';
 import { serviceIdOf } from '../../definitions/registration.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { authorizeRegistration } from '../local/authorization.ts';
@@ -15,8 +14,6 @@ export interface PlaceOptions {
   readonly cas?: number | undefined;
   /** The gateway cannot reach the service's agent. The service stays there. */
   readonly isRelayed?: boolean;
-  /** Refused with `CLAIM_REFUSED` unless the service is new, or floating on this agent alone. */
-  readonly isClaim?: boolean;
   /** The gateway that delivered the registration, and may deliver the first heartbeat. */
   readonly gateway?: string;
 }
@@ -36,7 +33,7 @@ interface Parts {
       parts: FloatingPart[],
       replacesChecks: boolean,
       caller: AgentCaller,
-      conditions: { cas: number | undefined; stays: boolean; isClaim: boolean },
+      conditions: { cas: number | undefined; stays: boolean },
     ): Promise<void>;
   };
   readonly health: {
@@ -46,19 +43,12 @@ interface Parts {
 }
 
 export function placingServices({ health, nodeName, reconciler, registry }: Parts): PlaceService {
-  return async (
-    caller,
-    definition,
-    { cas, gateway = '', isClaim = false, isRelayed = false, replacesChecks },
-  ) => {
-    let prepared: PreparedService[];
-    try {
-      // The leader decides about extended keys.
-      prepared = prepareService(definition, 'api', { ...registry.prepareContext(), admitsMetaKey: ANY_KEY });
-    } catch (error) {
-      // The service's owner may accept what this agent's settings forbid, such as a script check.
-      throw isClaim ? refused(CLAIM_REFUSED.text) : error;
-    }
+  return async (caller, definition, { cas, gateway = '', isRelayed = false, replacesChecks }) => {
+    // The leader decides about extended keys.
+    const prepared = prepareService(definition, 'api', {
+      ...registry.prepareContext(),
+      admitsMetaKey: ANY_KEY,
+    });
     const parts = prepared.map(({ checks, isSidecar, service, token }) => ({
       service,
       token,
@@ -77,7 +67,6 @@ export function placingServices({ health, nodeName, reconciler, registry }: Part
     await reconciler.register(parts, replacesChecks && cas !== 0, caller, {
       cas,
       stays: isRelayed && health.isSupported,
-      isClaim,
     });
     health.waits.registered(serviceIdOf(definition), gateway);
   };

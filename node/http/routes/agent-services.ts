@@ -164,6 +164,8 @@ async function register(request: HttpRequest): Promise<Reply> {
   const hasty = (mayFloat || request.isFromGateway) && !change.isRestored && durationRefusal(definition);
   if (hasty) throw badRequest(hasty);
   if (isVirtual(request)) return writeAtLeader(request, change);
+  const refusal = agent.previousRelease.refuseClaim(request);
+  if (refusal !== undefined) return refusal;
   const present = agent.services().get(definition.ID ?? definition.Name);
   if (
     (isFloatingRequest(request) || cas !== undefined) &&
@@ -171,8 +173,6 @@ async function register(request: HttpRequest): Promise<Reply> {
   )
     return writeFloating(request, change, (previous) => previous.register(request, caller, change));
 
-  const refusal = agent.previousRelease.refuseClaim(request);
-  if (refusal !== undefined) return refusal;
   if (!isPortInRange(definition.Port) && definition.Port !== present?.Port)
     throw invalidPort(definition.Port);
   // A caller that sends `cas` has read the instance that it replaces.

@@ -204,11 +204,8 @@ describe("a floating service's registration", () => {
     expect(nodes().at(-1)).toMatchObject({ Node: 'new', ID, Address: '10.9.9.9' });
   });
 
-  it('as a claim omits new parts from its result, and is refused unlogged if another node has the ID', () => {
+  it('as a claim is refused unlogged, so that an earlier gateway looks the ID up', () => {
     const claim = web('n1', { isClaim: true });
-    expect(harness.write(floatingRegister, claim).parts).toEqual([]);
-    expect(harness.write(floatingRegister, claim).parts).toHaveLength(1);
-    harness.write(catalogRegister, registration('n2', { Service: service('WEB', 'other') }));
     const { index } = harness;
     expect(harness.refusal(floatingRegister, claim)).toMatch(/another agent may have/);
     expect(harness.index).toBe(index);

@@ -57,7 +57,7 @@ import { nodeInventory } from '../../state/catalog/node-inventory.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
-import { keysUnder, nameKey } from '../../state/collections/byte-text.ts';
+import { nameKey } from '../../state/collections/byte-text.ts';
 import { aliasedInstances } from '../../state/floating/aliased-instances.ts';
 import {
   assignFloating,
@@ -208,7 +208,8 @@ export function admittedRegistration(
   if (args.parts.length === 0) throw refused('Must provide service');
   if (args.parts.length > 2) throw badRequest('a floating service has at most one sidecar');
   for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
-  if (args.isClaim && needsLookup(tables, args)) throw refused(CLAIM_REFUSED.text);
+  // A gateway of 0.11.0 then looks the ID up. Refused before it is logged, so that the idempotency key stays unused.
+  if (args.isClaim) throw refused(CLAIM_REFUSED.text);
   requireNoCopy(tables, args);
   requireAdmittedKeys(tables, args, context);
   // An orphan was accepted by the cluster that it has lost.
@@ -280,18 +281,6 @@ function requireAdmittedKeys(tables: Tables, args: FloatingRegistration, context
     const problem = instanceMetaProblem(meta, admits);
     if (problem !== undefined) throw badRequest(`Invalid Service Meta: ${problem}`);
   }
-}
-
-/**
- * Whether the ID is on another node, or may be a default that another host uses too. Checked before the command is logged,
- * so that a refusal leaves the idempotency key unused.
- */
-function needsLookup(tables: Tables, { node, parts }: FloatingRegistration): boolean {
-  const service = parts[0]?.service;
-  const stored = service?.ID === service?.Service ? floatingService(tables, service?.ID ?? '') : undefined;
-  if (stored !== undefined && stored.Address !== service?.Address) return true;
-  const id = nameKey(parts[0]?.service.ID ?? '');
-  return tables.nodesByServiceId.values(keysUnder(id)).some((key) => key !== nameKey(node.Node));
 }
 
 /**
