@@ -44,14 +44,16 @@ test.each(['gateway', 'client1'])(
     }),
 );
 
-test('services that already share a check ID can register again, and no third can join them', () =>
+test('services that already share a check ID can register again, and a third gets a derived one', () =>
   SecuredCluster.run(async (cluster) => {
     const body = (ID) => ({ ID, Name: 'web', Address: '192.0.2.1', Check: { CheckID: 'up', TTL: '1h' } });
     // `cas` at an agent registers a floating service without a gateway.
     for (const via of ['client1', 'client2'])
       await cluster.ok('PUT', `${REGISTER}?cas=0`, { via, body: body(via) });
     for (const id of ['client1', 'client2']) await cluster.ok('PUT', REGISTER, { body: body(id) });
-    expect((await cluster.call('PUT', REGISTER, { body: body('third') })).text).toMatch(/^Ambiguous write/);
+    await cluster.ok('PUT', REGISTER, { body: body('third') });
+    const ids = (await cluster.ok('GET', 'health/checks/web')).map(({ CheckID }) => CheckID);
+    expect(ids.sort()).toEqual(['up', 'up', 'up@third']);
   }));
 
 test('a cluster session cannot rely on serfHealth alone', () =>
@@ -76,6 +78,9 @@ test('a cluster session cannot rely on serfHealth alone', () =>
     expect(await create({ Checks: serf }, 'client1')).toBe(200);
   }));
 
+const addressesOf = async (cluster) =>
+  (await cluster.ok('GET', 'catalog/service/api')).map(({ ServiceAddress }) => ServiceAddress).sort();
+
 describe.each(['gateway', 'client1'])('a registration without ID, if the first was made at %s,', (via) => {
   const at = (Address, rest = {}) => ({ Name: 'api', Address, Port: 80, Check: { TTL: '30s' }, ...rest });
   const run = (scenario) =>
@@ -85,18 +90,11 @@ describe.each(['gateway', 'client1'])('a registration without ID, if the first w
       await scenario(cluster, register);
     });
 
-  test('replaces another host only after that has failed', () =>
+  test('adds another host, whatever the first does', () =>
     run(async (cluster, register) => {
-      const refusal = await cluster.call('PUT', REGISTER, { body: at('192.0.2.2') });
-      expect(refusal).toMatchObject({ status: 409, text: expect.stringContaining('set "ID": "api"') });
-      await cluster.ok('PUT', 'agent/check/pass/service:api');
       await cluster.ok('PUT', 'agent/service/maintenance/api?enable=true');
-      for (const ID of [undefined, '', null]) expect(await register(at('192.0.2.2', { ID }))).toBe(409);
-      expect(await cluster.ok('GET', 'catalog/service/api')).toMatchObject([
-        { ServiceAddress: '2001:db8::1' },
-      ]);
-      await cluster.sleep(35_000);
-      expect(await register(at('192.0.2.2'))).toBe(200);
+      for (const ID of [undefined, '', null]) expect(await register(at('192.0.2.2', { ID }))).toBe(200);
+      expect(await addressesOf(cluster)).toEqual(['192.0.2.2', '2001:db8::1']);
     }));
 
   test('may change its port or spell its address differently, and an ID replaces or adds', () =>
@@ -106,34 +104,39 @@ describe.each(['gateway', 'client1'])('a registration without ID, if the first w
       expect(await cluster.ok('GET', 'catalog/service/api')).toHaveLength(2);
     }));
 
-  test('is refused while the gateway cannot reach the agent', () =>
+  test('adds another host while the gateway cannot reach the agent', () =>
     run(async (cluster, register) => {
       const [{ Node }] = await cluster.ok('GET', 'catalog/service/api');
       cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf(Node));
-      expect(await register(at('192.0.2.2'))).toBe(409);
+      expect(await register(at('192.0.2.2'))).toBe(200);
+      expect(await addressesOf(cluster)).toEqual(['192.0.2.2', '2001:db8::1']);
     }));
 });
 
-test('of two hosts that register without ID at once, at two gateways, one is refused', () =>
+test('two hosts that register without ID at once, at two gateways, both stay', () =>
   SecuredCluster.run(
     async (cluster) => {
       const responses = await Promise.all(
         ['gateway', 'gateway2'].map((via, i) =>
-          cluster.call('PUT', REGISTER, { via, body: { Name: 'api', Address: `192.0.2.${i + 1}` } }),
+          cluster.call('PUT', REGISTER, {
+            via,
+            body: { Name: 'api', Address: `192.0.2.${i + 1}`, Check: { TTL: '1h' } },
+          }),
         ),
       );
-      expect(responses.map(({ status }) => status).sort()).toEqual([200, 409]);
+      expect(responses.map(({ status }) => status).sort()).toEqual([200, 200]);
+      expect(await addressesOf(cluster)).toEqual(['192.0.2.1', '192.0.2.2']);
     },
     undefined,
     { hasSecondGateway: true },
   ));
 
-test("a registration without ID replaces a dead agent's instance", () =>
+test("a registration without ID replaces a dead agent's instance that has no check", () =>
   SecuredCluster.run(async (cluster) => {
     await cluster.ok('PUT', REGISTER, { via: 'client1', body: { Name: 'api', Port: 80 } });
     const body = { Name: 'api', Address: '192.0.2.2', Port: 80 };
-    expect((await cluster.call('PUT', REGISTER, { body })).status).toBe(409);
     cluster.kill('client1');
     await cluster.sleep(20_000);
     await cluster.ok('PUT', REGISTER, { body });
+    expect(await addressesOf(cluster)).toEqual(['192.0.2.2']);
   }));

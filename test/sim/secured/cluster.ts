@@ -11,7 +11,7 @@ import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
 import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
-import { META_KEYS_TAG, VERSION_TAG } from '../../../node/rpc/server-members.ts';
+import { META_KEYS_TAG, SCRIPTS_TAG, VERSION_TAG } from '../../../node/rpc/server-members.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
@@ -38,7 +38,7 @@ import { DATA_DIRS, simulateDataDirs } from './data-dirs.ts';
 import { trackZlib } from './zlib.ts';
 
 export const SERVERS = ['server1', 'server2', 'server3'];
-/** Only the first runs script checks. It does not announce that, so a script check stays where a failover puts it. */
+/** Only the first runs script checks. */
 export const CLIENTS = ['client1', 'client2'];
 export const NODES = [...CLIENTS, ...SERVERS];
 
@@ -424,6 +424,7 @@ export class SecuredCluster {
       ...tags,
       ...(config.readReplica && { read_replica: '1' }),
       ...(config.extendedMetaKeys && { [META_KEYS_TAG]: '1' }),
+      ...(config.enableScriptChecks && { [SCRIPTS_TAG]: '1' }),
       [VERSION_TAG]: PRODUCT_VERSION,
       pc_http: `${host.ip}:${HTTP_PORT}`,
     });

@@ -114,10 +114,13 @@ describe('when its agent returns', () => {
     expect(await remaining(({ put }) => put('catalog/deregister', { body, headers }))).toEqual(KEPT);
   });
 
-  test("another host's registration of the ID has not deleted its instance", async () => {
-    const body = { ID: 'a-web', Name: 'a-web', Address: '192.0.2.9' };
+  test.each([
+    ['a chosen ID has replaced its instance', { ID: 'a-web' }, 1],
+    ['a default ID has not', {}, 2],
+  ])("another host's registration of %s", async (_, fields, count) => {
+    const body = { ...fields, Name: 'a-web', Address: '192.0.2.9' };
     const { agent, catalog } = await remaining(({ register }) => register('gateway', body));
-    expect([agent, catalog.length]).toEqual([KEPT.agent, 2]);
+    expect([agent, catalog.length]).toEqual([count === 1 ? [] : KEPT.agent, count]);
   });
 });
 
@@ -226,7 +229,7 @@ describe('while its agent has left', () => {
         const { headers, status } = await cluster.call('PUT', path, { token: teams.a.SecretID });
         expect([status, headerOf(headers, 'x-proconsul-warning')]).toEqual([
           200,
-          expect.stringContaining('define it or they are older than 0.11.0'),
+          expect.stringContaining('unless their configuration files define it'),
         ]);
       });
       expect(result).toEqual(kept);
@@ -289,14 +292,12 @@ describe('while its agent has left', () => {
     expect(result).toEqual(allOf('client2'));
   });
 
-  test('a service that has moved can soon be deregistered from its new address', () =>
+  test('a service that has moved can be deregistered from its new address', () =>
     remainingAfterLeave(async ({ cluster, leave, put, register }) => {
       await register(HOME);
       await leave(HOME);
       // The simulated clients run on the gateway's machine.
       await register('gateway', { ...WEB, Address: cluster.ipOf('gateway') });
-      expect(await put(DEREGISTER)).toBe(400);
-      await cluster.sleep(600_000);
       expect(await put(DEREGISTER)).toBe(200);
     }));
 

@@ -99,7 +99,7 @@ test.each([5000, 25_000, 45_000, 80_000, 110_000])(
   (cutMs) =>
     SecuredCluster.run(async (cluster) => {
       await cluster.ok('PUT', 'agent/service/register', { via: 'client1', body: { Name: 'web' } });
-      const missing = async () => !('web' in (await cluster.ok('GET', 'agent/services')));
+      const missing = async () => !('client1/web' in (await cluster.ok('GET', 'agent/definitions')));
       const link = [cluster.ipOf('gateway'), cluster.ipOf('client1')];
       cluster.links.cut(...link);
       expect(await missing()).toBe(true);

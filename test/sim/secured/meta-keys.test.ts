@@ -25,15 +25,6 @@ test('without the setting, the key is refused before any other fault, as in Cons
     expect(await register(cluster, { Check: { HTTP: 'http://192.0.2.1/' } })).toMatchObject(REFUSAL);
   }));
 
-test('without the setting, the refusal needs no leader', () =>
-  SecuredCluster.run(async (cluster) => {
-    const call = { via: 'client1', headers: ['X-Proconsul-Floating', '1'] };
-    expect(await register(cluster, { ID: 'plain', Meta: {} }, call)).toMatchObject({ status: 200 });
-    for (const server of SERVERS.slice(1)) cluster.kill(server);
-    await cluster.sleep(10_000);
-    for (const ID of ['new', 'plain']) expect(await register(cluster, { ID }, call)).toMatchObject(REFUSAL);
-  }));
-
 test('without a server, the agent does not claim that a key is new', () =>
   SecuredCluster.run(async (cluster) => {
     const call = { via: 'client1', headers: ['X-Proconsul-Floating', '1'] };

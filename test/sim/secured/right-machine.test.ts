@@ -101,10 +101,8 @@ test("an agent's own service can be retried while that agent has left", () =>
     expect(await register({ ID: 'new' }, '', { token: MANAGEMENT })).toBe(400);
     expect(await instances()).toEqual([]);
 
-    // A simulated agent persists nothing, like one that has not synchronized yet.
     await cluster.restart('client1');
     await cluster.sleep(5000);
-    expect(await register({ Check }, '', { token: MANAGEMENT })).toBe(503);
     expect(await register({ Check }, '', { via: 'client1' })).toBe(200);
     await cluster.eventually(async () => expect(await register({ Check, Tags: ['new'] })).toBe(200));
     await cluster.eventually(async () =>
@@ -119,10 +117,9 @@ test('a service that its agent has not brought back stops deferring a refusal', 
     await cluster.agent('client1').lan.leave();
     cluster.kill('client1');
     await cluster.sleep(400_000);
+    expect(await register({})).toBe(503);
     await cluster.restart('client1');
     await cluster.sleep(5000);
-    expect(await register({})).toBe(503);
-    await cluster.sleep(310_000);
     expect(await register({})).toBe(400);
   }));
 
@@ -177,16 +174,19 @@ test('a service that an earlier gateway sends to another agent moves to its mach
     await reaches({ Node: 'client1', Output: 'client1' });
   }));
 
-test("a cached agent does not hide another host from a floating service's update", () =>
+test("an update means its own host's instance, when another agent has the ID too", () =>
   run(async ({ cluster, register }) => {
     const [Address, other] = [ELSEWHERE, '192.0.2.2'];
     const withoutId = (fields) => register({ ID: undefined, ...fields });
     expect([await withoutId({ Address }), await withoutId({ Address })]).toEqual([200, 200]);
-    expect(await withoutId({ Address: other })).toBe(409);
     const [{ Node }] = await cluster.ok('GET', 'catalog/service/a-web');
     await register({ ID: 'a-web', Address: other }, '', { via: NODES.find((node) => node !== Node) });
     await cluster.sleep(5000);
-    expect(await withoutId({ Address })).toBe(400);
+    expect(await withoutId({ Address, Tags: ['new'] })).toBe(200);
+    expect(await cluster.ok('GET', 'catalog/service/a-web')).toHaveLength(2);
+    expect(await cluster.ok('GET', 'catalog/service/a-web?tag=new')).toMatchObject([
+      { ServiceAddress: Address },
+    ]);
   }));
 
 test("an absent agent's own service with a check of localhost gets no floating copy", () =>

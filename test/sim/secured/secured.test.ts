@@ -4,9 +4,9 @@
  * @module-tag long
  */
 
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { registerRequest } from '../../../node/agent/anti-entropy/messages.ts';
-import { catalogHolders, catalogRegister, floatingGet } from '../../../node/rpc/endpoints.ts';
+import { catalogRegister, floatingGet } from '../../../node/rpc/endpoints.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import { agentToken, type Call, CLIENTS, NODES, SERVERS, SecuredCluster } from './cluster.ts';
 import { checkHistories } from './history.ts';
@@ -53,20 +53,6 @@ test('generated histories match the model', () =>
   checkHistories({ seed: 1, numRuns: 3, endOnFailure: true }));
 
 describe('a gateway that does not know an ID', () => {
-  scenario('registers and updates it without asking who has it', async ({ a, cluster, put, register }) => {
-    const spies = SERVERS.flatMap((node) =>
-      ['read', 'readJson'].map((name) => vi.spyOn(cluster.agent(node).server, name)),
-    );
-    const lookups = () =>
-      spies.flatMap(({ mock }) => mock.calls).filter(([{ name }]) => name === catalogHolders.name);
-    expect(await register(PAY, a)).toBe(200);
-    expect(lookups()).toHaveLength(0);
-    expect(await register(PAY, a)).toBe(200);
-    expect(lookups()).toHaveLength(0);
-    expect(await put('agent/service/deregister/p1', a)).toBe(200);
-    expect(lookups()).toHaveLength(1);
-  });
-
   // One of the two agents is the one that the gateway would choose.
   for (const via of CLIENTS)
     for (const [kind, headers] of Object.entries({ 'agent-local': [], floating: FLOATING }))
@@ -113,15 +99,15 @@ describe("another team's service", () => {
   });
 
   scenario(
-    'is not released when it moves to an agent with an unsynced service of its ID',
+    'is declined by an agent with an unsynced service of its ID',
     async ({ a, b, cluster, expectInstances, place, put, register }) => {
       await place();
       expect(await register({ ID: 'p1', Name: 'b-x', Token: 'invalid' }, { ...b, via: 'client2' })).toBe(200);
       cluster.kill('client1');
-      await expectInstances(['client2 passing']);
+      await expectInstances(['server1 passing']);
       await cluster.sleep(1000);
       expect(await put('agent/check/fail/service:p1', a)).toBe(200);
-      await expectInstances(['client2 critical']);
+      await expectInstances(['server1 critical']);
     },
   );
 

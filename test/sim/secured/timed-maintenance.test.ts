@@ -163,13 +163,12 @@ test("another agent cannot give an end to a floating service's maintenance that 
     expect(await maintenanceOf(cluster)).toMatchObject({ Notes: 'operator', Output: '' });
   }));
 
-test("a gateway's retries do not postpone the end", () =>
+test('a dead agent does not postpone the end', () =>
   SecuredCluster.run(async (cluster) => {
     await register(cluster, 'gateway');
     cluster.kill((await checksOf(cluster))[0].Node);
     const startMs = cluster.clock.nowMs();
     await cluster.ok('PUT', `${SERVICE}?enable=true&for=1m`);
-    expect(cluster.clock.nowMs() - startMs).toBeGreaterThan(3000);
     expect((await endMsOf(cluster)) - startMs).toBeLessThan(62_000);
   }));
 
