@@ -17,6 +17,10 @@ test.for([
     'spring',
     'registers, discovers and reloads its configuration across a leader kill, crashes are detected, and consumers are named',
   ],
+  [
+    'instance-ids',
+    'stay apart when Spring, the npm client, a script and our client reuse them on several hosts',
+  ],
   ['vault', 'keeps its data across a leader kill and fails over to its standby'],
   ['opentofu', 'locks and stores a 2 MB state through the gateway'],
   ['traefik', 'honours maintenance mode and reaches a Connect-native service across a root rotation'],
