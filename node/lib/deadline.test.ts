@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { RE2Set } from 're2js';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { withinDeadline } from './deadline.ts';
 
 const tooSlow = () => new Error('too slow');
@@ -27,4 +28,13 @@ test('one long pause, as of the garbage collector, refuses nothing', () => {
 test('time without a core refuses nothing', () => {
   const idle = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
   expect(withinDeadline(idle, tooSlow)).toBe('timed-out');
+});
+
+test("the first call warms up the library's compiler before its deadline starts", async () => {
+  const fresh = await import(`${import.meta.resolve('./deadline.ts')}?fresh`);
+  const add = vi.spyOn(RE2Set.prototype, 'add');
+  onTestFinished(() => add.mockRestore());
+  const compiled = () => add.mock.calls.map(([source]) => source.split('|').length);
+  expect(fresh.withinDeadline(compiled, tooSlow)).toEqual([250]);
+  expect(fresh.withinDeadline(compiled, tooSlow)).toEqual([250]);
 });

@@ -1,7 +1,7 @@
 /** Interrupts a synchronous computation, such as a library's, that takes too much CPU time. */
 
 import { type Context, createContext, Script } from 'node:vm';
-import { RE2JS } from 're2js';
+import { compilePattern } from './filter/pattern.ts';
 
 /** The CPU time of one attempt, and so of the longest part that cannot be resumed. */
 const ATTEMPT_MS = 30;
@@ -9,6 +9,7 @@ const ATTEMPT_MS = 30;
 const TOTAL_MS = 50;
 /** Limits the overshoot if a starved process suddenly gets a whole core. */
 const MAX_STRETCH = 2;
+const WARM_UP_NAMES = 250;
 
 let runner: { readonly script: Script; readonly context: Context } | undefined;
 
@@ -45,7 +46,9 @@ export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
 
 function createRunner(): NonNullable<typeof runner> {
   // The agent loads this library on first use. That is no part of the work, and would not survive an interruption.
-  RE2JS.compile('');
+  // Its first long pattern also takes three times as long as later ones, which is more than an attempt.
+  const names = Array.from({ length: WARM_UP_NAMES }, (_, at) => `${at % 7}-name-${at}-of-host`);
+  compilePattern(`^(${names.join('|')})$`);
   return { script: new Script('work()'), context: createContext() };
 }
 
