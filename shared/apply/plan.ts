@@ -13,6 +13,7 @@ import { mistakesOf, RULES } from '../instances/mistakes.ts';
 import { hidePasswords, hideSecrets, quoted } from '../instances/passwords.ts';
 import { publicUrl } from '../instances/redaction.ts';
 import { atImpliedAddress } from '../instances/right-machine.ts';
+import { isAnyAddress } from '../instances/service-fields.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
@@ -238,7 +239,8 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
   const refusal = (problems: readonly string[], address?: string): Outcome => ({
     kind: 'refused',
     problems: problems.map((problem) => location + problem),
-    row: { id: idOfInput(input), address },
+    // `0.0.0.0` is a placeholder, which does not tell the row's instance.
+    row: { id: idOfInput(input), address: isAnyAddress(address ?? '') ? '' : address },
   });
   if ('row' in input) {
     const cells = cellProblems(input, present, context);
@@ -255,6 +257,9 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
       ? ''
       : input.row.address;
     if (cells.length > 0) return refusal(cells.map(cellText), address);
+  } else if (input.isTarget && present && options.isUnattended) {
+    const placeholder = placeholderProblem(input.definition.Address ?? '', [present]);
+    if (placeholder) return refusal([`: ${placeholder}`]);
   }
   const described = atImpliedAddress(
     wantedDefinition(input, present && withoutGuard(present.Definition)),

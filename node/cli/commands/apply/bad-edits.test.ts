@@ -65,15 +65,21 @@ describe('a row that cannot be read', () => {
   const PLAIN = 'name,address,port,check.interval';
   const BEFORE = list(PLAIN, 'n,10.0.0.1,80', 'n,10.0.0.2,80', 'n,10.0.0.3,80');
 
-  test.each(['n,,80', 'n,TBD,80', 'n,dhcp,80', ',10.0.0.2,80', 'n,#N/A,80', 'n,10.0.0.1,80'])(
-    'such as %j stops pruning, but no addition',
-    async (row) => {
-      const run = await edit(BEFORE, list(PLAIN, 'n,10.0.0.1,80', row, 'n,10.0.0.4,80'));
-      expect(idsOf(run)).toEqual([1, 2, 3, 4].map((n) => `n-10.0.0.${n}-80`));
-      expect([run.code, run.err]).toEqual([1, expect.stringMatching(/row 3.*nothing is pruned/s)]);
-      expect(run.err).not.toContain('-skip-row NUMBER');
-    },
-  );
+  test.each([
+    'n,,80',
+    'n,0.0.0.0,80',
+    'n,::,80',
+    'n,TBD,80',
+    'n,dhcp,80',
+    ',10.0.0.2,80',
+    'n,#N/A,80',
+    'n,10.0.0.1,80',
+  ])('such as %j stops pruning, but no addition', async (row) => {
+    const run = await edit(BEFORE, list(PLAIN, 'n,10.0.0.1,80', row, 'n,10.0.0.4,80'));
+    expect(idsOf(run)).toEqual([1, 2, 3, 4].map((n) => `n-10.0.0.${n}-80`));
+    expect([run.code, run.err]).toEqual([1, expect.stringMatching(/row 3.*nothing is pruned/s)]);
+    expect(run.err).not.toContain('-skip-row NUMBER');
+  });
 
   test('keeps only its own instance if that is known', async () => {
     for (const row of ['n,10.0.0.2,81,soon', 'n,10.0.0.2,http'])
@@ -100,6 +106,16 @@ describe('a row that cannot be read', () => {
   test('of an Ansible inventory keeps its host', async () => {
     const run = await edit('[all]\nh1\nh2\nh3', '[all]\nh1\nh2 ansible_host={{x}}\nh4', '-yes', 'n.ini');
     expect(idsOf(run)).toEqual(['n-h1', 'n-h2', 'n-h4']);
+  });
+
+  test('keeps the address of a target whose mapped label becomes a placeholder', async () => {
+    const groups = (...ips) => JSON.stringify(ips.map((ip, at) => ({ targets: [`h${at}`], labels: { ip } })));
+    const { instances } = await runApply(groups('10.0.0.1', '10.0.0.2'), '-yes -column ip=address', {
+      name: 'n.json',
+    });
+    expect(
+      await runApply(groups('10.0.0.1', 'TBD'), '-yes -column ip=address', { name: 'n.json', instances }),
+    ).toMatchObject({ code: 1, writes: [], err: expect.stringContaining('placeholder') });
   });
 
   test('stops a run that someone confirms', async () => {
