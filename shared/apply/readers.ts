@@ -41,6 +41,8 @@ export interface ParsedFile {
   readonly entries: number;
   /** Present for CSV files and workbooks. */
   readonly table?: Table;
+  /** The options of `table` that the format decides. */
+  readonly fixed?: TableOptions;
   /** The lines of an Ansible inventory. */
   readonly inventory?: Table;
   /** The names of the labels in a `file_sd` file. */
@@ -167,7 +169,7 @@ function ofTable(table: Table, fixed: TableOptions = {}): ParsedFile {
     const warning = `${table.file}: read as a table, so its first line may be a header and a port is not an SSH port; start an Ansible inventory with the line [all], and end a table's name in .csv`;
     return { ...input, warnings: [...input.warnings, warning] };
   };
-  return { entries, table, read };
+  return { entries, table, fixed, read };
 }
 
 function ofInventory(file: string, rows: TableRow[]): ParsedFile {

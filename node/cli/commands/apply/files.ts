@@ -159,7 +159,9 @@ interface UnusedFlag {
 function unusedColumns(files: readonly ParsedFile[], options: TableOptions): UnusedFlag[] {
   const columns = Object.entries(options.columns ?? {});
   if (columns.length === 0 || files.every(({ entries }) => entries === 0)) return [];
-  const sections = files.flatMap(({ table }) => (table ? layoutOf(table, options).sections : []));
+  const sections = files.flatMap(({ table, fixed }) =>
+    table ? layoutOf(table, { ...options, ...fixed }).sections : [],
+  );
   const known = new Set([
     ...files.flatMap(({ labels = [] }) => [...labels].map(columnKey)),
     ...sections.flatMap(({ headerRow, columns }) =>
