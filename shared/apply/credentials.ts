@@ -1,6 +1,6 @@
 /** Keeps Meta values and tags whose names suggest credentials out of the registry, whatever the input's format. */
 
-import { isCredentialName, quoted } from '../instances/passwords.ts';
+import { hidePasswords, isCredentialName, quoted } from '../instances/passwords.ts';
 import { labelOfTag } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
@@ -9,11 +9,14 @@ export const CREDENTIAL_PROBLEM =
   'looks like a credential, which everyone who can read the service would see; to store it anyway, add -allow-credentials';
 export const YES_OR_NO = /^(y|n|yes|no|true|false|on|off|是|否)$/i;
 
+/** A text field of a JSON object, or of a Python dictionary as NetBox exports one. */
+const NESTED_FIELD = /["']([^"']{1,100})["']: ?["']([^"']+)/g;
+
 type Labelled = Pick<ServiceDefinition, 'Meta' | 'Tags'>;
 
 export function isCredential(name: string, value: string): boolean {
   const ownName = name.replace(/^__(meta_(\w+_custom_field_)?|param_)/, '');
-  return value !== '' && !YES_OR_NO.test(value) && isCredentialName(ownName);
+  return (value !== '' && !YES_OR_NO.test(value) && isCredentialName(ownName)) || containsCredential(value);
 }
 
 /** A source exports its labels without anyone choosing them, so these are dropped instead of refused. */
@@ -22,10 +25,11 @@ export function withoutCredentialLabels(declared: readonly ServiceInput[]): {
   warnings: string[];
 } {
   const dropped = new Set<string>();
+  const withPasswords = new Set<string>();
   // Targets share their label names, and judging a name takes several regular expressions.
   const harmless = new Set<string>();
   const isKept = ([name, value]: readonly [string, string]): boolean => {
-    if (harmless.has(name)) return true;
+    if (harmless.has(name) && !containsCredential(value)) return true;
     if (!isCredential(name, '*')) harmless.add(name);
     if (!isCredential(name, value)) return true;
     dropped.add(name);
@@ -38,9 +42,17 @@ export function withoutCredentialLabels(declared: readonly ServiceInput[]): {
       Meta: Object.fromEntries(Object.entries(Meta).filter(isKept)),
       Tags: Tags.filter((tag) => pairsOfTag(tag).every(isKept)),
     };
+    for (const [name, value] of pairsOf(kept))
+      if (/[@=]/.test(value) && hidePasswords(value) !== value) withPasswords.add(name);
     return { ...input, definition: { ...input.definition, ...kept } };
   });
-  const warnings = [...dropped].map((name) => `dropped the label ${quoted(name)}: it ${CREDENTIAL_PROBLEM}`);
+  const warnings = [
+    ...[...dropped].map((name) => `dropped the label ${quoted(name)}: it ${CREDENTIAL_PROBLEM}`),
+    // The scrape may need such a URL.
+    ...[...withPasswords].map(
+      (name) => `${quoted(name)} is stored with a password, which everyone who can read the service sees`,
+    ),
+  ];
   return { inputs, warnings };
 }
 
@@ -63,14 +75,22 @@ export function shownTag(tag: string): string {
     : tag;
 }
 
+function containsCredential(value: string): boolean {
+  return (
+    value.startsWith('Bearer ') ||
+    (/^[[{]/.test(value) &&
+      [...value.matchAll(NESTED_FIELD)].some(([, name = '', text = '']) => isCredential(name, text)))
+  );
+}
+
 function pairsOf({ Meta = {}, Tags = [] }: Labelled = {}): [name: string, value: string][] {
   return [...Object.entries(Meta), ...Tags.flatMap(pairsOfTag)];
 }
 
-/** Of a dotted name only the last part counts, because `traefik.http.routers.token.rule` names a router. */
+/** Of a dotted name only the last part counts, because `traefik.http.routers.token.rule` names a router. `api.key` is one part. */
 function pairsOfTag(tag: string): [name: string, value: string][] {
   const [label] = labelOfTag(tag);
   if (label) return [label];
   const [, name, value = ''] = /^([\p{L}\p{N}_.-]+)[=:](.*)/su.exec(tag) ?? [];
-  return name === undefined ? [] : [[name.slice(name.lastIndexOf('.') + 1), value]];
+  return name === undefined ? [] : [[name.split(/\.(?!key$)/i).at(-1) ?? name, value]];
 }

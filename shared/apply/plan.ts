@@ -370,18 +370,20 @@ export function differences(
   after: ServiceDefinition,
   secretKeys: readonly string[] = [],
 ): string[] {
+  const isSecretMeta = (key: string): boolean =>
+    [before, after].some(({ Meta }) => isSecret(key, Meta?.[key] ?? '', secretKeys));
   return changedFields(before, after).map(({ path, from = '(none)', to = '(none)' }) => {
-    const isSecret =
-      (path.startsWith('meta.') && isSecretKey(path.slice('meta.'.length), secretKeys)) ||
+    const isHidden =
+      (path.startsWith('meta.') && isSecretMeta(path.slice('meta.'.length))) ||
       /checks\.\d+\.(header|body|script_args)/.test(path) ||
       (path.endsWith('.http') && /[@?]/.test(from + to));
     const shown = /^meta\.|tags/.test(path) ? [from, to].map(hideSecrets) : [from, to];
-    return isSecret ? `${path}: (hidden)` : hidePasswords(`${path}: ${shown.join(' -> ')}`);
+    return isHidden ? `${path}: (hidden)` : hidePasswords(`${path}: ${shown.join(' -> ')}`);
   });
 }
 
-const isSecretKey = (key: string, secretKeys: readonly string[]): boolean =>
-  secretKeys.includes(key) || isCredential(key, '*');
+const isSecret = (key: string, value: string, secretKeys: readonly string[]): boolean =>
+  secretKeys.includes(key) || isCredential(key, '*') || isCredential(key, value);
 
 function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
   const wanted =
@@ -498,7 +500,7 @@ export function outline(definition: ServiceDefinition, secretKeys: readonly stri
     Tags.length > 0 && `tags ${Tags.map(shownTag).map(hidePasswords).join(' ')}`,
     ...Object.entries(Meta)
       .filter(([key]) => !discovered.includes(key))
-      .map(([key, value]) => `${key}=${isSecretKey(key, secretKeys) ? '(hidden)' : hideSecrets(value)}`)
+      .map(([key, value]) => `${key}=${isSecret(key, value, secretKeys) ? '(hidden)' : hideSecrets(value)}`)
       .sort(),
     discovered.length > 0 && `${discovered.length} __meta_ label${discovered.length === 1 ? '' : 's'}`,
     ...checksOf(definition).map(checkOutline),

@@ -26,7 +26,7 @@ export function hidePasswords(text: string): string {
 }
 
 const CREDENTIAL =
-  /pass ?(w(or)?d|wort|phrase|code)|kennwort|mot de passe|contrasena|\b((db|root|admin|ssh|user)?(pass|pw)|\w*(pwd|secret|token)|psk|pin|cred(ential)?|senha|(api|access|private|secret|ssh|auth|license) ?key|community string)s?\d*\b|(^|snmp.*|\b(read|write|only|ro|rw) )community( name)?$|(团体|團體)(名称?|名稱|字|字符串|字串)?$|(社区|社群|共同体)(字符串|字串)|snmp.*(社区|社群|共同体|コミュニティ|커뮤니티|сообществ)|コミュニティ(名|文字列)|密码|密碼|口令|密钥|秘钥|私钥|令牌|凭证|пароль|パスワード|비밀번호/;
+  /pass ?(w(or)?d|wort|phrase|code)|kennwort|mot de passe|contrasena|\b((db|root|admin|ssh|user)?(pass|pw)|\w*(pwd|secret|token)|psk|pin|cred(ential)?|senha|(api|access|priv(ate)?|secret|ssh|auth|license|encryption|signing) ?key|community string)s?\d*\b|(^|snmp.*|\b(read|write|only|ro|rw) )community( name| v\dc?| r[ow])?$|(团体|團體)(名称?|名稱|字|字符串|字串)?$|(社区|社群|共同体)(字符串|字串)|snmp.*(社区|社群|共同体|コミュニティ|커뮤니티|сообществ)|コミュニティ(名|文字列)|密码|密碼|口令|密钥|秘钥|私钥|令牌|凭证|пароль|パスワード|비밀번호/;
 /** `Password expires` and `token_ttl` are about a credential, but hold none. */
 const ABOUT_CREDENTIAL =
   /\b(ttl|expir\w+|changed?|age|date|policy|path|file|(?<!community )name|id|ref|url|type|length|required|rotat\w+|set|fail)$|(时间|日期|策略|有效期)$/;

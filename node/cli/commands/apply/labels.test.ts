@@ -15,10 +15,17 @@ describe('credentials', () => {
     __meta_netbox_custom_field_ipmi_password: 'example-2',
     __meta_netbox_custom_field_community: 'example-3',
     'vault.token': 'example-4',
+    snmp_community_v2: 'example-5',
+    snmpv3_priv_key: 'example-6',
+    encryption_key: 'example-7',
+    authorization: 'Bearer example-8',
+    __meta_netbox_custom_field_bmc: "{'user': 'a', 'password': 'example-9'}",
+    __meta_netbox_config_context: '{"snmp": {"community": "example-10"}}',
   };
+  const HARMLESS = { token_ttl: '1h', needs_password: 'False', bios: "{'password': False, 'token': ''}" };
   const groups = ['a', 'b'].map((host) => ({
     targets: [host],
-    labels: { ...SECRETS, token_ttl: '1h', needs_password: 'False' },
+    labels: { ...SECRETS, ...HARMLESS },
   }));
 
   test('in labels are dropped and named once, and the stored ones are removed', async () => {
@@ -29,7 +36,7 @@ describe('credentials', () => {
         0,
         expect.not.stringContaining('example-'),
       ]);
-      expect(byId(run)['node-b'].Meta).toMatchObject({ token_ttl: '1h', needs_password: 'False' });
+      expect(byId(run)['node-b'].Meta).toMatchObject(HARMLESS);
       expect(run.err.match(/ipmi_password.*-allow-credentials/g)).toHaveLength(1);
     }
   });
@@ -50,6 +57,7 @@ describe('credentials', () => {
     ['a.csv', 'name,address,tags\na,10.0.0.1,snmp_community=example-1', ''],
     ['a.csv', 'name,address,Note\na,10.0.0.1,example-1', '-column Note=meta.password'],
     ['a.ini', '[all]\nh1', '-tag psk:example-1'],
+    ['a.ini', '[all]\nh1', '-tag api.key=example-1'],
   ])('in %s with %j need the flag, unless they are stored already', async (name, content, flags) => {
     const refused = await apply(content, flags, [], name);
     expect(refused).toMatchObject({
@@ -64,6 +72,13 @@ describe('credentials', () => {
       false,
     ]);
     expect(await apply(content, flags, instances, name)).toMatchObject({ code: 0, writes: [] });
+  });
+
+  test('in a URL are stored with a warning, because the plan hides them', async () => {
+    const run = await apply([{ targets: ['redis://u:example-1@a'], labels: { dsn: 'pg://u:example-2@a' } }]);
+    expect(run.err).toMatch(/"probe_target" is stored with a password/);
+    expect(run.err).toMatch(/"dsn" is stored with a password/);
+    expect(run.out + run.err).not.toContain('example-');
   });
 
   test('are not the tags that route to a service of such a name', async () => {
@@ -119,6 +134,12 @@ describe('-column', () => {
       code: 1,
       err: expect.stringContaining('-column rolle'),
     });
+  });
+
+  test('finds JSON fields whose names would not pass for a header', async () => {
+    const hosts = [{ ip: '10.0.0.1', ipmi: { password: 'example-1' }, site: 'a' }];
+    const run = await apply(hosts, '-column ip=address -other-columns ignore -service n');
+    expect(Object.keys(byId(run)), run.err).toEqual(['n-10.0.0.1']);
   });
 
   test('maps the fields of JSON objects', async () => {
