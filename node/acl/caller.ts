@@ -92,9 +92,9 @@ export function authorizationError(
 
 /** The permission for `db`, if a broad rule grants `DB` only because its exception is spelled in lower case. */
 export function evadedPermission(caller: Caller, permission: AclPermission): AclPermission | undefined {
-  const { ignoresCase, name, resource } = permission;
+  const { access, ignoresCase, name, resource } = permission;
   if (!ignoresCase || name === name.toLowerCase()) return undefined;
-  const lower = writing(resource, name.toLowerCase());
+  const lower = { resource, access, name: name.toLowerCase() };
   const specificity = (spelling: string): number => {
     const rule = caller.authorizer.ruleFor(resource, spelling);
     return rule === undefined ? -1 : rule.isPrefix ? rule.name.length : Number.POSITIVE_INFINITY;

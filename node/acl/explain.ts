@@ -3,7 +3,7 @@
 import { badRequest } from '../../shared/errors.ts';
 import type { AuthorizationExplanation, AuthorizationRequest } from '../../shared/model/acl.ts';
 import type { DefaultPolicy } from './authorizer.ts';
-import { type AclPermission, type Caller, evadedPermission, has } from './caller.ts';
+import { type AclPermission, type Caller, evadedPermission, has, reading } from './caller.ts';
 import { isResource, isSingle, type Rule } from './rules.ts';
 
 /** The part of a datacenter's configuration that affects its decisions. */
@@ -61,6 +61,55 @@ export function explainPermission(caller: Caller, asked: AclPermission): Explana
     Missing: Allow ? '' : missingRule(permission, rule),
     ...(evaded && { Note: `Lookups ignore case, so the narrower rule for ${JSON.stringify(name)} applies.` }),
   };
+}
+
+/** An instance or node as it is stored. A node has no service. */
+export interface StoredName {
+  readonly name: string;
+  readonly node?: string;
+}
+
+/**
+ * Explains a lookup of a service or node. It ignores case, and its result is filtered by the stored names.
+ *
+ * @param stored what the lookup returns to whoever asks for the explanation
+ */
+export function explainLookup(
+  caller: Caller,
+  asked: AclPermission,
+  stored: readonly StoredName[],
+): Explanation {
+  const canRead = (name: string) => has(caller, { ...asked, name });
+  const readable = stored.filter(({ name }) => canRead(name));
+  const name = (readable[0] ?? stored[0])?.name;
+  // A name that the requester cannot see is most likely stored in lower case.
+  const explanation = explainPermission(
+    caller,
+    name === undefined ? { ...asked, ignoresCase: true } : { ...asked, name },
+  );
+  const hidden = readable.filter(
+    ({ node }) => node !== undefined && !has(caller, reading('node', node)),
+  ).length;
+  const mayHide = asked.resource === 'service' && caller.authorizer.visibilityKey('node') !== 'all';
+  const Note = [
+    explanation.Note,
+    name !== undefined &&
+      name !== asked.name &&
+      `Lookups ignore case, and it is registered as ${JSON.stringify(name)}.`,
+    name === undefined &&
+      explanation.Allow &&
+      asked.name !== asked.name.toLowerCase() &&
+      'This holds only if it is registered with this spelling.',
+    hidden > 0 &&
+      `Lookups omit what is on unreadable nodes: the token cannot read the nodes of ${hidden} of its ${readable.length} instances.`,
+    hidden === 0 &&
+      mayHide &&
+      explanation.Allow &&
+      'Lookups omit any instance whose node the token cannot read.',
+  ]
+    .filter(Boolean)
+    .join(' ');
+  return { ...explanation, ...(Note && { Note }) };
 }
 
 /** A more specific rule overrides a broader one, but a rule for the same name cannot override a deny. */

@@ -6,9 +6,22 @@ import { listOf } from '../../../shared/model/schema.ts';
 import { AuthorizerCache, type ResolvedToken, resolvedToken } from '../../acl/authorizer-cache.ts';
 import { type AclPermission, type Caller, has, naming } from '../../acl/caller.ts';
 import { aclNotFound } from '../../acl/caller-resolver.ts';
-import { type AclSettings, type Explanation, explainPermission, parsePermission } from '../../acl/explain.ts';
+import {
+  type AclSettings,
+  type Explanation,
+  explainLookup,
+  explainPermission,
+  parsePermission,
+  type StoredName,
+} from '../../acl/explain.ts';
 import { readableName } from '../../acl/identities.ts';
-import { aclSettings, aclTokenExpanded } from '../../rpc/endpoints.ts';
+import {
+  aclSettings,
+  aclTokenExpanded,
+  catalogNodeServices,
+  catalogServiceNodes,
+  NO_MODIFIERS,
+} from '../../rpc/endpoints.ts';
 import { listing } from '../../rpc/required-permissions.ts';
 import { tokenLookup } from '../../rpc/token-lookup.ts';
 import { readOptions } from '../read-options.ts';
@@ -35,10 +48,16 @@ export const aclAuthorizeHandlers = {
   aclExplain: async (request: HttpRequest): Promise<Reply> => {
     const authorizations = await readAuthorizations(request);
     const { caller, settings } = await targetOf(request, request.query.text('accessor'));
-    const results = authorizations.map((authorization) => ({
-      ...shown(authorization),
-      ...explainRequest(caller, parsePermission(authorization), settings),
-    }));
+    const results = [];
+    for (const authorization of authorizations) {
+      const asked = parsePermission(authorization);
+      const isLookup =
+        asked.access === 'read' && asked.name !== '' && ['node', 'service'].includes(asked.resource);
+      const explanation = isLookup
+        ? explainLookup(caller, asked, await lookUp(request, asked))
+        : explainRequest(caller, asked, settings);
+      results.push({ ...shown(authorization), ...explanation });
+    }
     return jsonReply(results, request.isPretty);
   },
 };
@@ -71,6 +90,11 @@ function explainRequest(caller: Caller, asked: AclPermission, settings: AclSetti
   const { access, name, resource } = asked;
   if (access === 'write' && ['node', 'query', 'service'].includes(resource))
     return explainPermission(caller, naming(resource, name));
+  if (resource === 'acl' && settings.defaultPolicy === 'allow' && !caller.authorizer.ruleFor(resource))
+    return {
+      ...explainPermission(caller, asked),
+      Note: 'No rule matches, and the default policy never grants acl.',
+    };
   if (resource !== 'key') return explainPermission(caller, asked);
   if (access === 'list' && listing(name, settings).length === 0) {
     const Note =
@@ -82,6 +106,21 @@ function explainRequest(caller: Caller, asked: AclPermission, settings: AclSetti
   return key === name
     ? explanation
     : { ...explanation, Note: `In a URL, this is the key ${JSON.stringify(key)}.` };
+}
+
+/** Reads with the requester's token, so that an explanation discloses no other names. */
+async function lookUp(request: HttpRequest, { name, resource }: AclPermission): Promise<StoredName[]> {
+  const { backend } = request.context.dependencies;
+  const { options } = readOptions(request, { neverBlocks: true });
+  if (resource === 'node') {
+    const { value } = await backend.read(catalogNodeServices, { node: name, filter: '' }, options);
+    const stored = value?.Node.Node;
+    // The lookup also finds a node by its ID.
+    return stored?.toLowerCase() === name.toLowerCase() ? [{ name: stored }] : [];
+  }
+  const args = { ...NO_MODIFIERS, service: name, tags: [], kind: 'service' as const };
+  const { value } = await backend.read(catalogServiceNodes, args, options);
+  return value.map(({ Node, ServiceName }) => ({ name: ServiceName, node: Node }));
 }
 
 function isRemote({ context, query }: HttpRequest): boolean {
