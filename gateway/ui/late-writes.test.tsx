@@ -18,10 +18,25 @@ const READS = {
   '/v1/kv/a/b': [ENTRY],
   '/v1/txn': { Results: [{ KV: ENTRY }] },
 };
+const EFFECTS = {
+  '/v1/undo/status': {},
+  '/v1/internal/ui/locks': [],
+  '/v1/kv-versions/a/': {},
+  '/v1/kv-versions/a/b': {},
+};
 const KEY = <KeyValue parts={['a', 'b', 'edit']} />;
 
 const submit = (page) => page.submit();
-const confirming = (label) => (page) => page.press(label).then(page.confirm);
+const confirming = (label) => async (page) => {
+  await page.press(label);
+  await respond(page, EFFECTS);
+  await eventually(() => !page.find('dialog .danger').disabled);
+  await page.confirm();
+};
+async function respond(page, reads) {
+  for (const [path, json] of Object.entries(reads))
+    if (page.watched(path).length > 0) await page.respond(path, json);
+}
 async function apply(page) {
   await page.submit();
   await eventually(() => {
@@ -94,8 +109,7 @@ async function started({ view, search, field, text = 'first', open, start = subm
   });
   const enter = async () => {
     await page.show(view);
-    for (const [path, json] of Object.entries(READS))
-      if (page.watched(path).length > 0) await page.respond(path, json);
+    await respond(page, READS);
     await open?.(page);
   };
   await enter();

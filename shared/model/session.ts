@@ -4,6 +4,9 @@ import { INDEXES } from './catalog.ts';
 import { duration, listOf, optional, orNull, required, type Static, struct, text } from './schema.ts';
 
 /** The fields that a client sets when creating a session. */
+/** A longer `LockDelay` is accepted, but ends after this time. */
+export const MAX_LOCK_DELAY_MS = 60_000;
+
 export const SESSION_FIELDS = {
   Name: text('A name for display.'),
   Node: text(),

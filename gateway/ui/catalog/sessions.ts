@@ -1,5 +1,6 @@
 /** View models for sessions and their locks. */
 
+import { MAX_LOCK_DELAY_MS } from '../../../shared/model/session.ts';
 import { byName } from '../format.ts';
 import { number, records, stringList, text } from '../model.ts';
 
@@ -33,7 +34,7 @@ export function readSessions(json: unknown): SessionRow[] {
       ],
       ttl: text(row.TTL),
       deletes: row.Behavior === 'delete',
-      lockDelayMs: number(row.LockDelay) / 1e6,
+      lockDelayMs: Math.min(number(row.LockDelay) / 1e6, MAX_LOCK_DELAY_MS),
     }))
     .sort((a, b) => byName(a.name, b.name) || byName(a.id, b.id));
 }

@@ -1,54 +1,72 @@
 /** Asks before an irreversible action. The page renders the dialog, so its words and its action follow live data. */
 
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { Dialog } from './dialogs.tsx';
 
 export interface ConfirmationProps {
   readonly title: string;
   readonly text: string;
-  /** Follows the text. */
-  readonly children?: ComponentChildren;
+  readonly warnings?: readonly string[] | undefined;
   /** The label of the confirming button. */
   readonly verb: string;
-  /** Identifies what the user has reviewed outside the dialog. If it changes, the action is withdrawn. */
+  /** The words still depend on a read. Until it ends, they are not shown and nothing can be confirmed. */
+  readonly isLoading?: boolean;
+  /** Identifies what the user has reviewed outside the dialog. */
   readonly version?: string | number;
+  /** Inputs that the action needs. With them, Enter confirms. */
+  readonly fields?: ComponentChildren;
+  readonly isInvalid?: boolean;
   readonly act: () => void;
 }
 
-/** Open while mounted. */
-export function Confirmation(props: ConfirmationProps & { readonly close: (isConfirmed: boolean) => void }) {
-  const { title, text, children, verb, version, act, close } = props;
-  const effect = [title, text, verb].join('\n');
-  const [first] = useState({ effect, version });
-  const isWithdrawn = version !== first.version;
+/** `disarmed`: cancelled after the dialog had changed. */
+export type Decision = 'confirmed' | 'cancelled' | 'disarmed';
+
+/** Open while mounted. Any change of its words or version disarms it, so that nobody confirms what they have not read. */
+export function Confirmation(props: ConfirmationProps & { readonly close: (decision: Decision) => void }) {
+  const { title, text, warnings = [], verb, isLoading, version, fields, isInvalid, act, close } = props;
+  const effect = JSON.stringify([title, text, warnings, verb, version]);
+  const reviewed = useRef<string>(undefined);
+  if (!isLoading) reviewed.current ??= effect;
+  const isArmed = !isLoading && effect === reviewed.current;
+  const hasChanged = !isLoading && !isArmed;
+  const buttons = [
+    <button key="cancel" type="submit" value="cancel" formNoValidate autofocus={!fields}>
+      Cancel
+    </button>,
+    <button
+      key="yes"
+      class={fields ? 'primary' : 'danger'}
+      type="submit"
+      value="yes"
+      disabled={!isArmed || isInvalid}
+    >
+      {verb}
+    </button>,
+  ];
   return (
     <Dialog
       title={title}
       onClose={(choice) => {
-        const isConfirmed = choice === 'yes' && !isWithdrawn;
-        close(isConfirmed);
-        if (isConfirmed) act();
+        if (choice !== 'yes' || !isArmed) return close(hasChanged ? 'disarmed' : 'cancelled');
+        close('confirmed');
+        act();
       }}
     >
-      <p>{text}</p>
-      {(effect !== first.effect || isWithdrawn) && (
-        <p class="note warning" role="alert">
-          This has changed since the dialog opened.{isWithdrawn && ' Cancel, and review it first.'}
+      <p role="status">{isLoading ? 'Checking the effect…' : text}</p>
+      {[...warnings, ...(hasChanged ? [CHANGED] : [])].map((warning) => (
+        <p key={warning} class="note warning" role="alert">
+          {warning}
         </p>
-      )}
-      {children}
-      <div class="actions">
-        <button type="submit" value="cancel" autofocus>
-          Cancel
-        </button>
-        <button class="danger" type="submit" value="yes" disabled={isWithdrawn}>
-          {verb}
-        </button>
-      </div>
+      ))}
+      {fields}
+      <div class="actions">{fields ? buttons.reverse() : buttons}</div>
     </Dialog>
   );
 }
+
+const CHANGED = 'This has changed since the dialog opened. Cancel, and review it first.';
 
 interface ConfirmButtonProps extends ConfirmationProps {
   /** Defaults to the verb. */

@@ -1,10 +1,25 @@
-/** Offers Undo in the notice about a deletion. */
+/** Tells whether undo is on, and offers it in the notice about a deletion. */
 
 import type { UndoStatus } from '../../../shared/model/undo.ts';
 import { parseJson } from '../api.ts';
-import { useScope } from '../scope.ts';
+import type { Live } from '../live/live.ts';
+import { useLive, useScope } from '../scope.ts';
 
 const TIMEOUT_MS = 2000;
+
+/** Polled, because every write would end a blocking query. */
+export function useUndoStatus(): Live<UndoStatus> {
+  return useLive(
+    {
+      path: '/v1/undo/status',
+      query: { dc: useScope().dc },
+      isPolled: true,
+      everyMs: 60_000,
+      isConfiguration: true,
+    },
+    (response) => parseJson(response) as UndoStatus,
+  );
+}
 
 /**
  * @param selectors parameters of the undo page

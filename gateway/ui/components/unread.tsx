@@ -14,6 +14,11 @@ export function errorIfNoValue({
   return value === undefined ? error : undefined;
 }
 
+/** Whether any of these watches has yet to get a value or an error. */
+export function isLoading(...watches: readonly Pick<Live<unknown>, 'error' | 'value'>[]): boolean {
+  return watches.some(({ error, value }) => value === undefined && error === undefined);
+}
+
 /** For data that means nothing in a cluster that lacks it. */
 export function errorUnlessUnsupported(error: ApiError | undefined): ApiError | undefined {
   return absenceOf(error) === undefined ? error : undefined;

@@ -4,7 +4,7 @@ import { ApiError } from '../api.ts';
 import { Support } from '../live/support.ts';
 import { useScope } from '../scope.ts';
 import { responseOf, showPage } from '../testing/show-page.tsx';
-import { Dependents, RemovalWarning, ServiceConsumers } from './views.tsx';
+import { Dependents, ServiceConsumers, useRemovalWarnings } from './views.tsx';
 
 const LIST = consumerList(
   [['web', 'shop'], ['web', 'mail', 'cron'], ['web'], ['db', 'web'], ['cache', 'web', 'mail']],
@@ -53,7 +53,7 @@ test.each([
   const all = Array(count).fill({ Definition: { Name: 'web' } });
   const removed = all.slice(0, 1);
   const call = new Support().guard(async ({ path }) => responseOf(path === '/v1/consumers/web' ? list : all));
-  const WithApi = () => Object.assign(useScope(), { call }) && <RemovalWarning instances={removed} />;
+  const WithApi = () => Object.assign(useScope(), { call }) && useRemovalWarnings(removed);
   const page = await showPage(<WithApi />);
   await expect.poll(page.text).toMatch(expected);
 });

@@ -147,29 +147,23 @@ export function Dependents({ down }: { down: readonly string[] }) {
   );
 }
 
-export function RemovalWarning({ instances }: { instances: readonly InstanceDefinition[] }) {
+/** What the removal means for the consumers, or undefined while they are read. */
+export function useRemovalWarnings(instances: readonly InstanceDefinition[]): string[] | undefined {
   const { call, clock } = useScope();
-  const [warnings, setWarnings] = useState<readonly string[]>();
+  const [warnings, setWarnings] = useState<string[]>();
   useEffect(() => {
     const read = async (path: string) => readList(await call({ path, timeoutMs: TIMEOUT_MS }));
     void readNamesakes(call, instances)
       .then((all) => removalWarnings(emptiedServices(all, instances), read, clock.nowMs()))
       .catch((error: unknown) => [`Consumers could not be determined: ${failureText(error)}.`])
-      .then(setWarnings);
+      .then((lines) =>
+        setWarnings([
+          ...lines.slice(0, MAX_DOWN).map((line) => withLocalTimes(line, clock.nowMs())),
+          ...(lines.length > MAX_DOWN ? [`And ${lines.length - MAX_DOWN} more warnings.`] : []),
+        ]),
+      );
   }, [call, instances]);
-  return (
-    <div class="removal-warning" role="status">
-      {warnings === undefined && <p class="quiet">Checking for consumers…</p>}
-      {warnings !== undefined && warnings.length > 0 && (
-        <ul class="note warning">
-          {warnings.slice(0, MAX_DOWN).map((warning) => (
-            <li key={warning}>{withLocalTimes(warning, clock.nowMs())}</li>
-          ))}
-          {warnings.length > MAX_DOWN && <li>And {warnings.length - MAX_DOWN} more warnings.</li>}
-        </ul>
-      )}
-    </div>
-  );
+  return warnings;
 }
 
 /** Reads at least the instances of the same services. */

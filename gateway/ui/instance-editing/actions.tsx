@@ -12,7 +12,7 @@ import {
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { Confirmation } from '../components/confirmation.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
-import { RemovalWarning } from '../consumers/views.tsx';
+import { useRemovalWarnings } from '../consumers/views.tsx';
 import { numbers, pluralize } from '../format.ts';
 import { draftId, useScope } from '../scope.ts';
 import { StartMaintenance } from './maintenance-dialog.tsx';
@@ -33,7 +33,7 @@ interface InstanceActionsProps {
 export function InstanceActions({ instances, writer, onDone }: InstanceActionsProps) {
   const { dc, visit } = useScope();
   const withUndo = useUndoOffer();
-  // While the dialog is open, instances can leave it, but none joins it, and each keeps the version that was seen.
+  // No instance joins the open dialog, and each keeps the version that was seen.
   const [chosen, setChosen] = useState<readonly RegisteredInstance[]>();
   const present = new Set(chosen && instances.map(instanceKey));
   const doomed = chosen?.filter((instance) => present.has(instanceKey(instance))) ?? [];
@@ -76,13 +76,6 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
     };
     void (ids.length > 0 ? withUndo(selectors, removeAll) : removeAll());
   };
-  const text = [
-    `This removes ${namesOf(doomed)}.`,
-    doomed.some(({ Definition }) => ownerOf(Definition) !== '') &&
-      'Instances with an owner return with its next apply.',
-    doomed.some(({ Source }) => Source === 'agent') &&
-      'A dead agent that returns brings back only those in its configuration files.',
-  ];
   return (
     <>
       {active.length > 0 && (
@@ -100,18 +93,39 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
       <button class="danger" type="button" disabled={writer.isRunning} onClick={() => setChosen(instances)}>
         Deregister
       </button>
-      {doomed.length > 0 && (
-        <Confirmation
-          title={`Deregister ${pluralize(doomed.length, 'instance')}?`}
-          text={text.filter(Boolean).join(' ')}
-          verb="Deregister"
-          act={remove}
-          close={() => setChosen(undefined)}
-        >
-          <RemovalWarning instances={doomed} />
-        </Confirmation>
+      {chosen && doomed.length > 0 && (
+        <Deregistration chosen={chosen} doomed={doomed} act={remove} close={() => setChosen(undefined)} />
       )}
     </>
+  );
+}
+
+interface DeregistrationProps {
+  readonly chosen: readonly RegisteredInstance[];
+  /** Those of them that are still registered. */
+  readonly doomed: readonly RegisteredInstance[];
+  readonly act: () => void;
+  readonly close: () => void;
+}
+
+function Deregistration({ chosen, doomed, ...dialog }: DeregistrationProps) {
+  const warnings = useRemovalWarnings(chosen);
+  const text = [
+    `This removes ${namesOf(doomed)}.`,
+    doomed.some(({ Definition }) => ownerOf(Definition) !== '') &&
+      'Instances with an owner return with its next apply.',
+    doomed.some(({ Source }) => Source === 'agent') &&
+      'A dead agent that returns brings back only those in its configuration files.',
+  ];
+  return (
+    <Confirmation
+      {...dialog}
+      title={`Deregister ${pluralize(doomed.length, 'instance')}?`}
+      text={text.filter(Boolean).join(' ')}
+      warnings={warnings}
+      isLoading={warnings === undefined}
+      verb="Deregister"
+    />
   );
 }
 

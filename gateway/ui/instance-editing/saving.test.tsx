@@ -209,6 +209,7 @@ describe('the list', () => {
     await page.change('[name=all]');
     await page.respond(CATALOG_DEFINITIONS_PATH, all.slice(0, 2));
     await page.press('Deregister');
+    await page.shows('This removes a, b.');
     await page.respond(CATALOG_DEFINITIONS_PATH, all.slice(1));
     expect(page.text()).toContain('Deregister 1 instance? This removes b. This has changed');
   });

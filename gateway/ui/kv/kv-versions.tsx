@@ -3,13 +3,14 @@
 import { useMemo, useState } from 'preact/hooks';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvVersion, KvVersions } from '../../../shared/model/kv-versions.ts';
+import type { UndoStatus } from '../../../shared/model/undo.ts';
 import { IfAllowed, writing, writingTree } from '../acl/permissions.tsx';
 import { parseJson } from '../api.ts';
 import { ConfirmButton } from '../components/confirmation.tsx';
 import { Dialog } from '../components/dialogs.tsx';
-import { errorIfNoValue, Unread } from '../components/unread.tsx';
+import { errorIfNoValue, errorUnlessUnsupported, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
-import { pluralize } from '../format.ts';
+import { pluralize, span } from '../format.ts';
 import type { Live } from '../live/live.ts';
 import { stringList } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
@@ -19,10 +20,37 @@ import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
 
 const MAX_DELETED_KEYS = 100;
+const OVERWRITES_LOCK = 'A session holds its lock. It keeps the lock, with a value that it did not write.';
 
 export function useVersions(name: string): Live<KvVersions> {
   const request = { path: `/v1/kv-versions/${keyPath(name)}`, query: { dc: useScope().dc } };
   return useLive(request, ({ text }) => parseUint64Json(text) as KvVersions);
+}
+
+/**
+ * How the keys can be restored after their deletion.
+ *
+ * @param name a key or a folder
+ * @param isLocked undo keeps no value of a locked key
+ */
+export function recoveryText(
+  name: string,
+  undo: Live<UndoStatus>,
+  versions: Live<KvVersions>,
+  isLocked = false,
+): string {
+  if (versions.value?.Enabled) return 'Values are kept as versions, within the budget of their prefix.';
+  if (errorUnlessUnsupported(undo.error)) return 'It is unknown whether undo is on.';
+  const { Enabled = false, Excluded = [], WindowMs = 0 } = undo.value ?? {};
+  const isFolder = name.endsWith('/');
+  if (Enabled && !isLocked && !Excluded.some((prefix) => name.startsWith(prefix))) {
+    const excluded = Excluded.filter((prefix) => isFolder && prefix.startsWith(name));
+    const except = excluded.length > 0 ? `, except under ${excluded.join(', ')}` : '';
+    return `This can be undone for up to ${span(WindowMs)}${except}.`;
+  }
+  const reason = undo.value && !Enabled ? 'Undo is off' : 'This cannot be undone';
+  const unlessVersioned = isFolder && versions.value ? ', except for keys with versioning of their own' : '';
+  return `${reason}, so restoring needs a backup${unlessVersioned}.`;
 }
 
 interface VersionsProps {
@@ -72,6 +100,7 @@ export function Versions({ name, current, versions }: VersionsProps) {
             label="Restore"
             title="Restore this version?"
             text={`“${name}” will be set to version ${shown.Version}.`}
+            warnings={current.entry.session ? [OVERWRITES_LOCK] : []}
             verb="Restore version"
             version={`${shown.Version} ${current.entry.modifyIndex}`}
             act={() => void restore().catch(setFailure)}
@@ -161,7 +190,7 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
       isSame: current !== MISSING_KEY && value === base64FromBytes(current.bytes),
     };
   }, [current, version]);
-  const before = current.draft;
+  const before = current === MISSING_KEY ? { ...draft, text: '', flags: '0' } : current.draft;
   return (
     <>
       <p class="quiet">

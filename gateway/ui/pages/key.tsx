@@ -11,8 +11,8 @@ import { ConfirmButton } from '../components/confirmation.tsx';
 import { Conflict } from '../components/conflict.tsx';
 import { Copy } from '../components/copy.tsx';
 import { Ago, EmptyState, type Fact, Facts, Loaded, Note, PageHead } from '../components/parts.tsx';
-import { useUndoOffer } from '../components/undo-offer.ts';
-import { errorIfNoValue, Unread } from '../components/unread.tsx';
+import { useUndoOffer, useUndoStatus } from '../components/undo-offer.ts';
+import { errorIfNoValue, isLoading, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { byteSize, shellQuote } from '../format.ts';
 import { readChanges } from '../history/history.ts';
@@ -32,9 +32,9 @@ import {
 import { KvForm } from '../kv/kv-form.tsx';
 import { keyPath, kvParts, lastPart, parentFolder } from '../kv/kv-key.ts';
 import { bytesFromBase64, exactFlags, jsonProblem } from '../kv/kv-value.ts';
-import { EnableVersioning, useVersions, Versions } from '../kv/kv-versions.tsx';
+import { EnableVersioning, recoveryText, useVersions, Versions } from '../kv/kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
-import { useAbsence, useDraft, useLive, useScope } from '../scope.ts';
+import { useDraft, useLive, useScope } from '../scope.ts';
 
 /** Larger values are not loaded into the editor. */
 const MAX_BYTES = 2 * 1024 * 1024;
@@ -47,15 +47,13 @@ export function Key({ name }: { name: string }) {
   const live = useLive({ path, query: { dc } }, readStored);
   const previous = useVersions(name);
   const { value: versions, refresh: refreshVersions } = previous;
-  const hasUndo = useAbsence('undoList') === undefined;
+  const undo = useUndoStatus();
   const stored = live.value === MISSING_KEY ? undefined : live.value;
   const isLocked = Boolean(stored?.entry.session);
   const consequences = [
     `“${name}” and its value will be deleted.`,
     isLocked && 'A session holds its lock, and loses it.',
-    versions?.Enabled
-      ? 'The value is kept as a version, within the budget of its prefix.'
-      : `It can be restored only ${hasUndo && !isLocked ? 'if undo is on, or ' : ''}from a backup.`,
+    recoveryText(name, undo, previous, isLocked),
   ];
   useRefreshOnChange(live.value?.entry.modifyIndex, refreshVersions);
   const url = shellQuote(`${origin}${path}`);
@@ -80,6 +78,7 @@ export function Key({ name }: { name: string }) {
               <ConfirmButton
                 title="Delete this key?"
                 text={consequences.filter(Boolean).join(' ')}
+                isLoading={isLoading(undo, previous)}
                 verb="Delete key"
                 version={stored.entry.modifyIndex}
                 act={() =>

@@ -13,6 +13,26 @@ describe('keys', () => {
     await page.respond('/v1/kv/a/b', entry('b25l', 7));
     return page;
   };
+  const UNDO = { Enabled: true, WindowMs: 86_400_000, Excluded: [] };
+  /** Opens a deletion's dialog, and responds to the reads that its text depends on. */
+  const askToDelete = async (page: ShownPage, name: string, undo = UNDO, locks = []) => {
+    await page.press(name.endsWith('/') ? 'Delete folder' : 'Delete key');
+    expect(page.find('dialog .danger').disabled).toBe(true);
+    await page.respond('/v1/undo/status', undo);
+    await page.respond(`/v1/kv-versions/${name}`, { Enabled: false, Versions: [] });
+    if (name.endsWith('/')) await page.respond('/v1/internal/ui/locks', locks);
+  };
+  test.each([
+    [UNDO, 'This can be undone for up to 1 d.'],
+    [{ ...UNDO, Excluded: ['a/tmp/'] }, 'undone for up to 1 d, except under a/tmp/.'],
+    [{ ...UNDO, Excluded: ['a'] }, 'This cannot be undone'],
+    [{ ...UNDO, Enabled: false }, 'Undo is off, so restoring needs a backup'],
+  ])('folder: the deletion says whether it can be undone (%#)', async (undo, expected) => {
+    const page = await showPage(<KeyValue parts={['a', '']} />);
+    await askToDelete(page, 'a/', undo);
+    expect(page.text()).toContain(expected);
+  });
+
   test('folder: lists subfolders first and does not link keys that a URL cannot represent', async () => {
     const page = await showPage(<KeyValue parts={['a', '']} />, 'filter=/');
     await page.respond('/v1/kv/a/', ['a/k', 'a/f/', 'a//']);
@@ -37,7 +57,7 @@ describe('keys', () => {
 
   test('folder: deletion requires confirmation', async () => {
     const page = await showPage(<KeyValue parts={['a', '']} />);
-    await page.press('Delete folder');
+    await askToDelete(page, 'a/');
     expect(page.calls).toEqual([]);
     await page.confirm();
     expect(page.calls.at(-1)).toMatchObject({
@@ -218,8 +238,7 @@ describe('keys', () => {
     const page = await opened();
     await page.type('#value', 'two');
     await page.show(<KeyValue parts={['a', '']} />);
-    await page.press('Delete folder');
-    await page.respond('/v1/internal/ui/locks', [
+    await askToDelete(page, 'a/', UNDO, [
       { Key: 'a/l', Session: 's' },
       { Key: 'b', Session: 's' },
     ]);
@@ -230,7 +249,7 @@ describe('keys', () => {
 
   test('deleting a key names its lock, and is withdrawn if the key changes', async () => {
     const page = await opened();
-    await page.press('Delete key');
+    await askToDelete(page, 'a/b');
     await page.respond('/v1/kv/a/b', [{ ...entry('b25l', 8)[0], Session: 's' }]);
     expect(page.text()).toMatch(/A session holds its lock.* review it first/);
     await page.confirm();
@@ -248,6 +267,22 @@ describe('keys', () => {
     await page.confirm();
     expect(page.calls.at(-1)).toMatchObject({ path: '/v1/kv-rollback/a/b', query: { version: 3, cas: 7 } });
     expect(page.text()).toContain('modified concurrently');
+  });
+
+  test('a restore names the lock that it would write under', async () => {
+    const page = await opened();
+    await page.respond('/v1/kv/a/b', [{ ...entry('b25l', 8)[0], Session: 's' }]);
+    await page.respond('/v1/kv-versions/a/b', { Enabled: true, Versions: [{ Version: 3, Flags: 0 }] });
+    await page.press('Restore');
+    expect(page.find('dialog').textContent).toContain('A session holds its lock');
+  });
+
+  test('a deleted key has no line endings that a restore would change', async () => {
+    const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
+    await page.respond('/v1/kv/a/b', undefined);
+    const Versions = [{ Version: 3, Flags: 0, Value: btoa('a\r\nb') }];
+    await page.respond('/v1/kv-versions/a/b', { Enabled: true, Versions });
+    expect(page.text()).not.toContain('Line endings');
   });
 
   test('a long previous version can be read in full', async () => {
@@ -280,7 +315,7 @@ describe('keys', () => {
 
   test('deletion requires confirmation and uses check-and-set', async () => {
     const page = await opened();
-    await page.press('Delete key');
+    await askToDelete(page, 'a/b');
     expect(page.calls).toEqual([]);
     await page.confirm();
     expect(page.calls.at(-1)).toMatchObject({ method: 'DELETE', query: { cas: 7 } });

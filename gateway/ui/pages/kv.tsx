@@ -4,12 +4,12 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { IfAllowed, writingAny, writingTree } from '../acl/permissions.tsx';
 import { type ApiResponse, parseJson } from '../api.ts';
 import { readLocks } from '../catalog/sessions.ts';
-import { ConfirmButton } from '../components/confirmation.tsx';
+import { Confirmation } from '../components/confirmation.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { useWindow } from '../components/table.tsx';
-import { useUndoOffer } from '../components/undo-offer.ts';
-import { Unread } from '../components/unread.tsx';
+import { useUndoOffer, useUndoStatus } from '../components/undo-offer.ts';
+import { isLoading, unreadText } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { byteSize, pluralize, shellQuote } from '../format.ts';
 import { LastChanges } from '../history/changes.tsx';
@@ -24,11 +24,11 @@ import {
   parseKvLocation,
   splitListing,
 } from '../kv/kv-key.ts';
-import { DeletedKeys } from '../kv/kv-versions.tsx';
+import { DeletedKeys, recoveryText, useVersions } from '../kv/kv-versions.tsx';
 import { KvExport } from '../kv-transfer/export.tsx';
 import { KvImport } from '../kv-transfer/import.tsx';
 import { stringList } from '../model.ts';
-import { draftId, type PageProps, useAbsence, useDraft, useLive, useScope } from '../scope.ts';
+import { draftId, type PageProps, useDraft, useLive, useScope } from '../scope.ts';
 import { Key, readStored } from './key.tsx';
 import { NewKey } from './new-key.tsx';
 
@@ -82,9 +82,8 @@ function FolderHead({ folder, url }: { folder: string; url: string }) {
   const { dc, call, visit } = useScope();
   const withUndo = useUndoOffer();
   const [failure, setFailure] = useState<unknown>();
-  const unlessKept = useAbsence('kvRollback') ? '' : ' if undo or versioning is on, or';
+  const [isAsking, setAsking] = useState(false);
   const inside = [...visit.drafts].filter(([id]) => id.startsWith(draftId(dc, keyDraft(folder))));
-  const drafts = inside.length > 0 ? ', with your unsaved changes' : '';
   const removeAll = () => {
     setFailure(undefined);
     const path = `/v1/kv/${keyPath(folder)}`;
@@ -108,35 +107,54 @@ function FolderHead({ folder, url }: { folder: string; url: string }) {
           </IfAllowed>
           {folder !== '' && (
             <IfAllowed to={writingTree(folder)}>
-              <ConfirmButton
-                title="Delete this folder?"
-                text={`Every key that begins with “${folder}” will be deleted${drafts}. They can be restored only${unlessKept} from a backup.`}
-                verb="Delete folder"
-                act={removeAll}
-              >
-                <HeldLocks folder={folder} />
-              </ConfirmButton>
+              <button class="danger" type="button" onClick={() => setAsking(true)}>
+                Delete folder
+              </button>
             </IfAllowed>
           )}
         </div>
       </PageHead>
+      {isAsking && (
+        <FolderDeletion
+          folder={folder}
+          hasDrafts={inside.length > 0}
+          act={removeAll}
+          close={() => setAsking(false)}
+        />
+      )}
       <WriteFailure error={failure} />
     </>
   );
 }
 
-function HeldLocks({ folder }: { folder: string }) {
+interface FolderDeletionProps {
+  readonly folder: string;
+  readonly hasDrafts: boolean;
+  readonly act: () => void;
+  readonly close: () => void;
+}
+
+function FolderDeletion({ folder, hasDrafts, ...dialog }: FolderDeletionProps) {
   const locks = useLive(
     { path: '/v1/internal/ui/locks', query: { dc: useScope().dc }, isMain: true },
     (response) => [...readLocks(parseJson(response)).values()].flat(),
   );
+  const [undo, versions] = [useUndoStatus(), useVersions(folder)];
   const held = locks.value?.filter((key) => key.startsWith(folder)) ?? [];
-  if (held.length === 0) return <Unread of={{ locks: locks.error }} />;
+  const warning = locks.error
+    ? unreadText('locks', locks.error)
+    : held.length > 0 &&
+      `Sessions hold ${pluralize(held.length, 'lock')} here, such as ${held[0]}. Undo does not restore locked keys.`;
+  const drafts = hasDrafts ? ', with your unsaved changes' : '';
   return (
-    <p class="note warning" role="alert">
-      Sessions hold {pluralize(held.length, 'lock')} here, such as {held[0]}. Undo does not restore locked
-      keys.
-    </p>
+    <Confirmation
+      {...dialog}
+      title="Delete this folder?"
+      text={`Every key that begins with “${folder}” will be deleted${drafts}. ${recoveryText(folder, undo, versions)}`}
+      warnings={warning ? [warning] : []}
+      isLoading={isLoading(locks, undo, versions)}
+      verb="Delete folder"
+    />
   );
 }
 

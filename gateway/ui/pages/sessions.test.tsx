@@ -91,11 +91,22 @@ async function releasing() {
 }
 const LOCKS = [{ Key: 'leader', Session: 'b2' }];
 
-test('the open dialog names a lock that the session acquires', async () => {
+test('states the lock delay that the servers enforce', async () => {
+  const page = await showPage(<Sessions />);
+  await page.respond('/v1/session/list', [session('b2', { LockDelay: 300e9 })]);
+  await page.respond('/v1/internal/ui/locks', LOCKS);
+  await page.press('Release');
+  expect(page.text()).toContain('again for 60 s.');
+});
+
+test('the open dialog names a lock that the session acquires, and is disarmed', async () => {
   const page = await releasing();
   expect.soft(page.text()).toContain('It holds no key. Cancel');
   await page.respond('/v1/internal/ui/locks', LOCKS);
   expect(page.text()).toMatch(/It holds leader. This deletes it.* has changed .*Release and delete/);
+  expect(page.button('Release and delete').disabled).toBe(true);
+  await page.confirm();
+  expect(page.calls).toEqual([]);
 });
 
 test('asks once more about a lock that the page has not heard of', async () => {

@@ -251,15 +251,10 @@ function ReleaseDialog({ session, close, setFailure }: ReleaseDialogProps) {
           ? 'Release and delete'
           : 'Release'
       }
-      close={(isConfirmed) => isConfirmed || close()}
+      warnings={reread && ['Nothing was released yet, because its locks may have changed.']}
+      close={(decision) => decision === 'confirmed' || close()}
       act={() => void release().catch(setFailure)}
-    >
-      {reread && (
-        <p class="note warning" role="alert">
-          Nothing was released yet, because its locks may have changed.
-        </p>
-      )}
-    </Confirmation>
+    />
   );
 }
 

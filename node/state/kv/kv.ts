@@ -1,6 +1,7 @@
 /** KV writes (set, lock and delete), following Consul's rules for indexes and sessions. */
 
 import type { Uint64 } from '../../../shared/model/schema.ts';
+import { MAX_LOCK_DELAY_MS } from '../../../shared/model/session.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { BULK_THRESHOLD, BULK_TOUCH_THRESHOLD, Refusal } from '../change.ts';
@@ -184,9 +185,7 @@ export function delayLock({ index, nowMs, onLockDelay, tables }: Change, key: st
   onLockDelay?.(key, delayMs, index);
 }
 
-/** A longer remaining delay means that the clock was set back, and is ignored. */
-const MAX_LOCK_DELAY_MS = 60_000;
-
+/** A remaining delay above the maximum means that the clock was set back, and is ignored. */
 function isLockDelayed(tables: Tables, key: string, nowMs: number): boolean {
   const delay = tables.lockDelays.get(key);
   if (delay === undefined) return false;

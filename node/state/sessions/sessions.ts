@@ -1,7 +1,7 @@
 /** Creates, invalidates and reads sessions, and releases their locks. */
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
-import type { Session } from '../../../shared/model/session.ts';
+import { MAX_LOCK_DELAY_MS, type Session } from '../../../shared/model/session.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { BULK_THRESHOLD, MISSING_NODE, Refusal } from '../change.ts';
@@ -24,8 +24,6 @@ export type NewSession = Omit<Session, 'CreateIndex' | 'ModifyIndex'>;
  * services.
  */
 export const CLUSTER = '';
-
-const MAX_LOCK_DELAY_MS = 60_000;
 
 /** @throws Refusal when its node or a check is missing or critical */
 export function createSession(change: Change, created: NewSession, owner?: SessionOwner): void {

@@ -150,7 +150,8 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('No check 50');
     await press('Deregister');
     await shows('Deregister 50 instances?');
-    await page.until('the check for consumers', `document.querySelector('.removal-warning:empty')`);
+    await page.until('the check for consumers', `document.querySelector('dialog .danger:enabled')`);
+    expect(await page.evaluate(`document.querySelector('dialog .warning')`)).toBeNull();
     await press('Deregister');
     await eventually(async () => (await targets()).length === 150, 'the removal');
     expect((await target('100')).labels.team).toBe('network');

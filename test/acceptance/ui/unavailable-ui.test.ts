@@ -165,10 +165,10 @@ describe.runIf(consul && hasTool('chromium'))('in front of Consul', () => {
       await visit(who, 'kv/app/lock/edit', 'cron on server1', lacking('Previous versions'));
       if (isNarrow) return expectShown(`${who} read-only key`, 'Read-only. The token lacks key:write');
       await browser.page.press('Delete key');
-      await expectShown(`${who} delete key`, 'only from a backup');
+      await expectShown(`${who} delete key`, 'needs a backup');
       await visit(who, 'kv/app/', lacking('Deleted keys'));
       await browser.page.press('Delete folder');
-      await expectShown(`${who} delete folder`, 'only from a backup');
+      await expectShown(`${who} delete folder`, 'needs a backup');
     });
 
     test('the cluster, access and the search', async () => {
