@@ -4,6 +4,7 @@ import {
   byName,
   byteSize,
   hostPort,
+  parseSpanMs,
   pluralize,
   seconds,
   shellQuote,
@@ -79,4 +80,15 @@ test('timestamps in a text become local times, with the date unless it is today'
   const text = `since ${at.toISOString()}.`;
   expect(withLocalTimes(text, +at)).toMatch(/^since 14.46.33\.$/);
   expect(withLocalTimes(text, +at + 86_400_000)).toMatch(/^since .*12.* 14.46.33\.$/);
+});
+
+test.each([
+  ['2H', 2 * 3600],
+  ['30 Min', 1800],
+  ['2 hrs', 2 * 3600],
+  ['1w', 7 * 86_400],
+  ['1 month', undefined],
+  ['1M', undefined],
+])('reads the duration %s', (text, seconds) => {
+  expect(parseSpanMs(text)).toBe(seconds && seconds * 1000);
 });

@@ -30,6 +30,7 @@ export function seconds(ms: number): string {
   return `${Math.max(0, Math.ceil(ms / 1000))} s`;
 }
 
+const WEEK = ['w', 7 * 86_400_000] as const;
 const SPANS = [
   ['d', 86_400_000],
   ['h', 3_600_000],
@@ -47,9 +48,12 @@ export function span(ms: number): string {
 export function parseSpanMs(text: string): number | undefined {
   let totalMs: number | undefined;
   const rest = text.replace(
-    /(\d+(?:\.\d+)?)\s*(d(?:ays?)?|h(?:ours?)?|m(?:in(?:ute)?s?)?|s(?:ec(?:ond)?s?)?)(?![a-z])/g,
-    (_, count, unit) => {
-      totalMs = (totalMs ?? 0) + count * (SPANS.find(([name]) => name[0] === unit[0])?.[1] ?? 0);
+    /(\d+(?:\.\d+)?)\s*(w(?:eeks?)?|d(?:ays?)?|h(?:(?:ou)?rs?)?|m(?:in(?:ute)?s?)?|s(?:ec(?:ond)?s?)?)(?![a-z])/gi,
+    (part, count, unit) => {
+      // This may mean months.
+      if (unit === 'M') return part;
+      const [, unitMs = 0] = [WEEK, ...SPANS].find(([name]) => name[0] === unit[0].toLowerCase()) ?? [];
+      totalMs = (totalMs ?? 0) + count * unitMs;
       return '';
     },
   );

@@ -3,7 +3,7 @@
 import { messageOf, refused } from '../../shared/errors.ts';
 import { HclError, parseHcl } from '../../shared/formats/hcl.ts';
 import type { Tree, TreeValue } from '../../shared/formats/tree.ts';
-import { isRuleKey, NAMED_RESOURCES, SINGLE_RESOURCES } from '../../shared/model/acl-rules.ts';
+import { NAMED_RESOURCES, SINGLE_RESOURCES } from '../../shared/model/acl-rules.ts';
 
 /** Each access level includes the preceding ones. Only keys distinguish `list` from `read`. */
 export type Access = 'read' | 'list' | 'write';
@@ -59,18 +59,6 @@ export function parseRules(text: string): readonly Rule[] {
     const resource = word.replace(/_prefix$/, '');
     return isNamed(resource) ? namedRules(resource, word, value) : [];
   });
-}
-
-/** The first unknown resource with a `deny` rule, which would deny nothing. @throws ConsulError if the text is neither HCL nor JSON */
-export function ignoredDenial(text: string): string | undefined {
-  const tree = treeOf(text);
-  // Later releases of Consul have workload identities. Without any, nothing is left to deny.
-  return Object.keys(tree).find(
-    (key) =>
-      !isRuleKey(key) &&
-      !/^identity(?:_prefix)?$/i.test(key) &&
-      /"deny"(?!:)/i.test(JSON.stringify(tree[key])),
-  );
 }
 
 function treeOf(text: string): Tree {

@@ -1,4 +1,4 @@
-/** The vocabulary of ACL rules, and the mistakes in them that servers accept. */
+/** The vocabulary of ACL rules, and the mistakes in them that the parser accepts. */
 
 import { parseHclWithOffsets } from '../formats/hcl.ts';
 
@@ -8,7 +8,7 @@ export const SINGLE_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'
 export const NAMED_RESOURCES = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const;
 
 /** Whether a top-level key of a policy has an effect. */
-export function isRuleKey(key: string): boolean {
+function isRuleKey(key: string): boolean {
   const word = key.toLowerCase();
   return (
     SINGLE_RESOURCES.some((each) => each === word) ||
@@ -19,18 +19,7 @@ export function isRuleKey(key: string): boolean {
 /** One sentence for each unknown resource and each attribute that a block repeats. */
 export function ruleWarnings(text: string): readonly string[] {
   const repeated = new Set<string>();
-  let keys: readonly string[];
-  try {
-    const onRepeated = (name: string) => void repeated.add(name);
-    keys = Object.keys(
-      text.trimStart().startsWith('{')
-        ? JSON.parse(text)
-        : parseHclWithOffsets(text, { readNumber: Number, onRepeated }).tree,
-    );
-  } catch {
-    // The server reports syntax errors.
-    return [];
-  }
+  const keys = Object.keys(treeOf(text, (name) => void repeated.add(name)));
   return [
     ...keys
       .filter((key) => !isRuleKey(key))
@@ -39,4 +28,27 @@ export function ruleWarnings(text: string): readonly string[] {
       (name) => `${JSON.stringify(name)} is set more than once, so only its last value applies.`,
     ),
   ];
+}
+
+/** The first unknown resource with a `deny` rule, which would deny nothing. Servers refuse such rules. */
+export function ignoredDenial(text: string): string | undefined {
+  const tree = treeOf(text, () => undefined);
+  // Later releases of Consul have workload identities. Without any, nothing is left to deny.
+  return Object.keys(tree).find(
+    (key) =>
+      !isRuleKey(key) &&
+      !/^identity(?:_prefix)?$/i.test(key) &&
+      /"deny"(?!:)/i.test(JSON.stringify(tree[key])),
+  );
+}
+
+function treeOf(text: string, onRepeated: (name: string) => void): Readonly<Record<string, unknown>> {
+  try {
+    return text.trimStart().startsWith('{')
+      ? JSON.parse(text)
+      : parseHclWithOffsets(text, { readNumber: Number, onRepeated }).tree;
+  } catch {
+    // The servers' parser reports syntax errors.
+    return {};
+  }
 }

@@ -32,7 +32,10 @@ const editOf = (base, field, other) => ({
   input: { ...inputOf(base), [field]: inputOf(other)[field] },
 });
 const meaning = (value) =>
-  (typeof value === 'string' ? namesIn(value) : value.map(({ id }) => id)).toSorted();
+  (typeof value === 'string'
+    ? (value.match(/\w+(?: \(.*?\))?/g) ?? [])
+    : value.map(({ id }) => id)
+  ).toSorted();
 
 test('an edit of one field changes that field and nothing else', async () => {
   const property = fc.property(objects, fields, objects, (base, field, other) => {
@@ -41,17 +44,13 @@ test('an edit of one field changes that field and nothing else', async () => {
     expect({ ...saved, [field]: 0 }).toEqual({ ...base, [field]: 0 });
     if (['Name', 'Description', 'Rules'].includes(field)) expect(saved[field] ?? '').toBe(other[field] ?? '');
     else expect(meaning(inputOf(saved)[field])).toEqual(meaning(edit.input[field]));
-    // An identity that stays keeps its datacenters, which the form does not show.
-    for (const identity of base.ServiceIdentities ?? [])
-      if (namesIn(edit.input.ServiceIdentities).includes(identity.ServiceName))
-        expect(saved.ServiceIdentities).toContainEqual(identity);
   });
   await fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
 test('a merge keeps their other fields, and restores no link that they removed', async () => {
   const property = fc.property(objects, fields, objects, objects, (base, field, other, theirs) => {
-    const merged = rebased(editOf(base, field, other), theirs);
+    const merged = rebased(editOf(base, field, other), theirs).edit;
     const saved = applyEdit(merged, merged.base);
     expect({ ...saved, [field]: 0 }).toEqual({ ...theirs, [field]: 0 });
     const ids = (row) => meaning(inputOf(row).Policies);
@@ -71,7 +70,7 @@ test.each([
 ])('no datacenters means all: from %j, my %j and their %j merge to %j', (from, mine, theirs, merged) => {
   const [base, their] = [from, theirs].map((list) => ({ Datacenters: namesIn(list) }));
   const edit = { base, input: { ...inputOf(base), Datacenters: mine } };
-  expect(rebased(edit, their).input.Datacenters).toBe(merged);
+  expect(rebased(edit, their).edit.input.Datacenters).toBe(merged);
 });
 
 test('a link to another policy with the same name is a change, and a renamed policy is none', () => {

@@ -3,11 +3,11 @@
 import type { ConflictField } from '../components/conflict.tsx';
 import { mergeTexts } from '../components/text-difference.ts';
 import { type Fields, records, stringList, text } from '../model.ts';
-import { type Link, readGrants } from './acl.ts';
+import { type Link, limited, readGrants } from './acl.ts';
 
 export type AclKind = 'policy' | 'role' | 'token';
 
-/** The form's fields, under their names in the API. Datacenters and services are separated by commas. */
+/** The form's fields, under their names in the API. Service identities read `web, api (dc1, dc2)`. */
 export interface AclInput {
   readonly Name: string;
   readonly Description: string;
@@ -35,9 +35,7 @@ export function inputOf(row: Fields): AclInput {
     Description: text(row.Description),
     Rules: text(row.Rules),
     Datacenters: stringList(row.Datacenters).join(', '),
-    ServiceIdentities: [
-      ...new Set(records(row.ServiceIdentities).map(({ ServiceName }) => text(ServiceName))),
-    ].join(', '),
+    ServiceIdentities: identitiesText(records(row.ServiceIdentities)),
     Policies: policies,
     Roles: roles,
     ExpirationTTL: '',
@@ -56,17 +54,16 @@ export function applyEdit({ base, input }: AclEdit, row: Fields): Fields {
     if (kept.length < stored.length || added.length > 0) changed[name] = [...kept, ...added];
   };
   for (const name of TEXTS) if (input[name] !== before[name]) changed[name] = input[name];
-  const [seen, wanted] = [namesIn(before.Datacenters), namesIn(input.Datacenters)];
-  changeList('Datacenters', seen, wanted, (name) => name);
-  // An empty list means every datacenter, so a merge by element may neither start from one nor end in one.
-  const lists = [seen, wanted, row.Datacenters, changed.Datacenters ?? row.Datacenters];
-  if (
-    seen.toSorted().join() !== wanted.toSorted().join() &&
-    lists.some((list) => stringList(list).length === 0)
-  )
-    changed.Datacenters = wanted;
-  const services = (of: AclInput) => namesIn(of.ServiceIdentities).map((ServiceName) => ({ ServiceName }));
-  changeList('ServiceIdentities', services(before), services(input), ({ ServiceName }) => ServiceName);
+  changeList('Datacenters', namesIn(before.Datacenters), namesIn(input.Datacenters), (name) => name);
+  if (replacesDatacenters({ base, input }, row)) changed.Datacenters = namesIn(input.Datacenters);
+  const wanted = identitiesIn(input.ServiceIdentities);
+  const edited = changedServices(records(base.ServiceIdentities), wanted);
+  const isEdited = ({ ServiceName }: Fields) => edited.has(ServiceName);
+  if (edited.size > 0)
+    changed.ServiceIdentities = [
+      ...records(row.ServiceIdentities).filter((each) => !isEdited(each)),
+      ...wanted.filter(isEdited),
+    ];
   // Links are compared by ID, because a name can pass to another policy.
   const links = (list: readonly Link[]) => list.map(({ id, name }) => ({ ID: id, Name: name }));
   for (const name of ['Policies', 'Roles'] as const)
@@ -74,11 +71,73 @@ export function applyEdit({ base, input }: AclEdit, row: Fields): Fields {
   return { ...row, ...changed };
 }
 
-/** Continues the edit from a newer version. Where both sides changed one text, the edit's side wins. */
-export function rebased(edit: AclEdit, theirs: Fields): AclEdit {
+/** An empty list means every datacenter, so a merge by element may neither start from one nor end in one. */
+function replacesDatacenters({ base, input }: AclEdit, row: Fields): boolean {
+  const [seen, stored] = [stringList(base.Datacenters), stringList(row.Datacenters)];
+  const wanted = namesIn(input.Datacenters);
+  const merged = [...stored, ...wanted].filter(
+    (name) => !seen.includes(name) || (stored.includes(name) && wanted.includes(name)),
+  );
+  return listed(seen) !== listed(wanted) && [seen, wanted, stored, merged].some(({ length }) => length === 0);
+}
+
+/**
+ * Continues the edit from a newer version.
+ *
+ * @returns that edit, and the fields in which it replaces their change, because the two cannot be merged
+ */
+export function rebased(edit: AclEdit, theirs: Fields): { edit: AclEdit; replaced: string[] } {
+  const { base, input: mine } = edit;
   const input = inputOf(applyEdit(edit, theirs));
-  const Rules = mergeTexts(text(edit.base.Rules), text(theirs.Rules), edit.input.Rules) ?? input.Rules;
-  return { base: theirs, input: { ...input, Rules } };
+  const Rules = mergeRules(text(base.Rules), text(theirs.Rules), mine.Rules);
+  const differs = (name: 'Datacenters' | 'Description' | 'Name') =>
+    [inputOf(base), input].every((other) => other[name] !== inputOf(theirs)[name]);
+  const theirServices = records(theirs.ServiceIdentities);
+  const isReplaced = {
+    Name: differs('Name'),
+    Description: differs('Description'),
+    Rules: Rules === undefined,
+    Datacenters: differs('Datacenters') && replacesDatacenters(edit, theirs),
+    Identities: !changedServices(records(base.ServiceIdentities), theirServices).isDisjointFrom(
+      changedServices(theirServices, identitiesIn(input.ServiceIdentities)),
+    ),
+  };
+  return {
+    edit: { base: theirs, input: { ...input, Rules: Rules ?? mine.Rules } },
+    replaced: Object.entries(isReplaced).flatMap(([name, is]) => (is ? name : [])),
+  };
+}
+
+/** The order of rules has no meaning, so what both sides add at the end does not conflict. */
+function mergeRules(base: string, theirs: string, mine: string): string | undefined {
+  if (mine === base || mine === theirs) return theirs;
+  if (theirs === base) return mine;
+  const start = base.trimEnd();
+  const isAppended = (rules: string) =>
+    start === '' || (rules.startsWith(start) && /^\s/.test(rules.slice(start.length)));
+  if (!isAppended(theirs) || !isAppended(mine) || mine.trimStart().startsWith('{'))
+    return mergeTexts(base, theirs, mine);
+  return `${theirs.trimEnd()}\n${mine.slice(start.length).replace(/^ *\n?/, '')}`;
+}
+
+/** The consequences of an edit that its author may not expect. @param isOwn it changes the token of this sign-in */
+export function editWarnings(edit: AclEdit, isOwn: boolean): string[] {
+  const [before, after] = [edit.base, applyEdit(edit, edit.base)];
+  const [had, has] = [records(before.ServiceIdentities), records(after.ServiceIdentities)];
+  const edited = changedServices(had, has);
+  const isEdited = ({ ServiceName }: Fields) => edited.has(ServiceName);
+  const isLimited = ({ Datacenters }: Fields) => stringList(Datacenters).length > 0;
+  const widened = had.filter(isEdited).some(isLimited)
+    ? has.filter((each) => isEdited(each) && !isLimited(each))
+    : [];
+  const linksOf = (row: Fields) =>
+    new Set([...records(row.Policies), ...records(row.Roles)].map(({ ID }) => ID));
+  return [
+    ...widened.map(({ ServiceName }) => `${text(ServiceName)} will apply in every datacenter.`),
+    ...(isOwn && !linksOf(before).isSubsetOf(linksOf(after))
+      ? ['You are signed in with this token. Removing a policy or role from it can lock you out.']
+      : []),
+  ];
 }
 
 /** Whether two versions grant and say the same. Indexes and the names of linked objects do not count. */
@@ -100,7 +159,6 @@ export function conflictFields(edit: AclEdit, theirRow: Fields): ConflictField[]
 
 function describe(row: Fields, labelOf: (link: Link) => string): Readonly<Record<string, string>> {
   const { identities, policies, roles } = readGrants(row);
-  const listed = (items: readonly string[]) => items.toSorted().join(', ');
   return {
     ...Object.fromEntries(TEXTS.map((name) => [name, text(row[name])])),
     Datacenters: listed(stringList(row.Datacenters)),
@@ -110,6 +168,29 @@ function describe(row: Fields, labelOf: (link: Link) => string): Readonly<Record
   };
 }
 
+const listed = (items: readonly string[]): string => items.toSorted().join(', ');
+
 export function namesIn(list: string): string[] {
-  return [...new Set(list.split(',').flatMap((name) => name.trim() || []))];
+  return [...new Set(list.match(/[^\s,;]+/g))];
+}
+
+function identitiesText(identities: readonly Fields[]): string {
+  const texts = identities.map(({ Datacenters, ServiceName }) => limited(text(ServiceName), Datacenters));
+  return [...new Set(texts)].join(', ');
+}
+
+function identitiesIn(list: string): Fields[] {
+  return [...list.matchAll(/([^\s,;(]+)\s*(?:\(([^)]*)\)?)?/g)].map(([, ServiceName, datacenters]) => ({
+    ServiceName,
+    ...(datacenters && { Datacenters: namesIn(datacenters) }),
+  }));
+}
+
+/** The names of the services whose identities differ. */
+function changedServices(a: readonly Fields[], b: readonly Fields[]): Set<unknown> {
+  const of = (list: readonly Fields[], name: unknown) =>
+    identitiesText(list.filter(({ ServiceName }) => ServiceName === name));
+  return new Set(
+    [...a, ...b].map(({ ServiceName }) => ServiceName).filter((name) => of(a, name) !== of(b, name)),
+  );
 }

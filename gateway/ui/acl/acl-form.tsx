@@ -2,7 +2,7 @@
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { randomUuid, realEnv } from '../../../shared/env.ts';
-import { ruleWarnings } from '../../../shared/model/acl-rules.ts';
+import { ignoredDenial, ruleWarnings } from '../../../shared/model/acl-rules.ts';
 import { ApiError } from '../api.ts';
 import { CodeField } from '../components/code-field.tsx';
 import { Conflict } from '../components/conflict.tsx';
@@ -11,7 +11,15 @@ import { WriteFailure } from '../components/write-failure.tsx';
 import { parseSpanMs } from '../format.ts';
 import type { Fields } from '../model.ts';
 import { useDraft, useScope } from '../scope.ts';
-import { type AclEdit, type AclInput, type AclKind, conflictFields, inputOf, rebased } from './acl-edit.ts';
+import {
+  type AclEdit,
+  type AclInput,
+  type AclKind,
+  conflictFields,
+  editWarnings,
+  inputOf,
+  rebased,
+} from './acl-edit.ts';
 import { createObject, updateObject } from './acl-save.ts';
 import { LinkPicker } from './link-picker.tsx';
 
@@ -29,17 +37,26 @@ export interface AclFormProps {
 }
 
 export function AclForm({ kind, id, stored, onDone }: AclFormProps) {
-  const { announce, call, dc } = useScope();
+  const { announce, call, dc, visit } = useScope();
   const [draft, setDraft, endDraft] = useAclDraft(kind, id);
   const [newToken] = useState(
     () => id === '' && kind === 'token' && { AccessorID: randomUuid(realEnv.random) },
   );
-  const edit = draft ?? { base: newToken || stored, input: inputOf(stored) };
+  const edit: AclEdit = draft ?? { base: newToken || stored, input: inputOf(stored) };
   const { input } = edit;
   const [failure, setFailure] = useState<unknown>();
   const [theirs, setTheirs] = useState<Fields>();
   const [isBusy, setBusy] = useState(false);
-  const warnings = useMemo(() => ruleWarnings(input.Rules), [input.Rules]);
+  const [ofRules, ignored] = useMemo(
+    () => [ruleWarnings(input.Rules), ignoredDenial(input.Rules)],
+    [input.Rules],
+  );
+  const refusal =
+    ignored !== undefined &&
+    input.Rules !== edit.base.Rules &&
+    `${JSON.stringify(ignored)} is not an ACL resource, so its rule would deny nothing.`;
+  const warnings = refusal ? [] : [...ofRules, ...editWarnings(edit, edit.base.SecretID === visit.token)];
+  const merge = theirs && rebased(edit, theirs);
   const form = useRef<HTMLFormElement>(null);
   // The focused button has been removed, or the focused field was inert.
   useLayoutEffect(() => {
@@ -108,31 +125,35 @@ export function AclForm({ kind, id, stored, onDone }: AclFormProps) {
             {kind === 'token' && (
               <LinkPicker of="Roles" chosen={input.Roles} change={(Roles) => set({ Roles })} />
             )}
-            {field('ServiceIdentities', 'Service identities, comma-separated')}
+            {field('ServiceIdentities', 'Service identities, such as web, api (dc1, dc2)')}
             {newToken && field('ExpirationTTL', 'Expires after, such as 8h or 7d (empty for no expiry)')}
           </>
         )}
       </fieldset>
-      <Messages status="warning" title="Some rules have no effect" lines={warnings} />
+      <Messages status="warning" title="Warnings" lines={warnings} />
+      <Messages title="Cannot be saved" lines={refusal ? [refusal] : []} />
       <WriteFailure error={failure} />
-      {theirs && (
+      {theirs && merge && (
         <Conflict
           event={`the ${kind} was changed`}
           fields={conflictFields(edit, theirs)}
           choices={{
-            'Merge changes': continueWith(rebased(edit, theirs)),
+            'Merge changes': merge.replaced.length === 0 ? continueWith(merge.edit) : undefined,
+            'Replace theirs with mine': merge.replaced.length > 0 ? continueWith(merge.edit) : undefined,
             'Discard my changes': continueWith({ base: theirs, input: inputOf(theirs) }),
           }}
         >
-          You can review a merge before you save it. If a text cannot be merged, yours replaces theirs.
+          {merge.replaced.length === 0
+            ? 'A merge keeps both sets of changes, and you can review it before you save.'
+            : `${merge.replaced.join(', ')} cannot be merged. Replacing drops their change there, unless you first add it to yours.`}
         </Conflict>
       )}
       <div class="actions">
-        <button class="primary" type="submit" aria-disabled={isBusy}>
+        <button class="primary" type="submit" disabled={refusal !== false} aria-disabled={isBusy}>
           {id === '' ? `Create ${kind}` : 'Save'}
           {warnings.length > 0 && ' anyway'}
         </button>
-        <button type="button" onClick={() => finish()}>
+        <button type="button" disabled={isBusy} onClick={() => finish()}>
           Cancel
         </button>
       </div>

@@ -28,6 +28,8 @@ export interface Token extends Grants {
   readonly user: string;
   /** The auth method that created the token, or ''. */
   readonly method: string;
+  /** Valid only in the datacenter that created it. */
+  readonly isLocal: boolean;
   /** Wall-clock times, milliseconds. */
   readonly createdMs: number | undefined;
   readonly endsMs: number | undefined;
@@ -60,6 +62,7 @@ export function readToken(row: Fields): Token {
     description: text(row.Description),
     user: text(row.User),
     method: text(row.AuthMethod),
+    isLocal: row.Local === true,
     createdMs: timeOf(row.CreateTime),
     endsMs: timeOf(row.ExpirationTime),
     ...readGrants(row),
@@ -112,7 +115,7 @@ export function readGrants(row: Fields): Grants {
   };
 }
 
-function limited(identity: string, datacenters: unknown): string {
+export function limited(identity: string, datacenters: unknown): string {
   const names = stringList(datacenters).join(', ');
   return names === '' ? identity : `${identity} (${names})`;
 }

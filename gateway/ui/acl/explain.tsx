@@ -1,8 +1,9 @@
 /** A form that checks a token's permission and shows the deciding rule. */
 
 import { useState } from 'preact/hooks';
-import { explainPermission } from '../components/denial-reason.tsx';
-import { Unread } from '../components/unread.tsx';
+import { type AclPermission, explainPermission } from '../components/denial-reason.tsx';
+import { capitalized, Unread } from '../components/unread.tsx';
+import { useRead } from '../live/use-read.ts';
 import { useAbsence, useScope } from '../scope.ts';
 
 const RESOURCES = [
@@ -22,23 +23,28 @@ const RESOURCES = [
 /** Resources whose rules take no name. */
 const UNNAMED_RESOURCES = ['operator', 'acl', 'keyring', 'mesh'];
 
-/** @param accessor accessor ID of the token to check; defaults to the current token */
-export function Explain({ accessor }: { accessor?: string }) {
-  const { call, dc } = useScope();
+interface ExplainProps {
+  /** The accessor ID of the token to check. Defaults to the current token. */
+  readonly accessor?: string | undefined;
+  /** Changes with that token's policies. */
+  readonly version?: string;
+}
+
+export function Explain({ accessor, version }: ExplainProps) {
+  const { dc } = useScope();
   const [permission, setPermission] = useState({ Resource: 'service', Access: 'read', Segment: '' });
-  const [explanation, setExplanation] = useState('');
+  /** How often the question in the fields has been submitted. */
+  const [round, setRound] = useState(0);
   const absence = useAbsence('aclExplain');
-  const change = (part: Partial<typeof permission>) => {
+  const change = (part: Partial<AclPermission>) => {
     setPermission({ ...permission, ...part });
-    setExplanation('');
+    setRound(0);
   };
-  const submit = async (event: SubmitEvent) => {
+  const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    const isUnnamed = UNNAMED_RESOURCES.includes(permission.Resource);
-    setExplanation(
-      await explainPermission(call, dc, isUnnamed ? { ...permission, Segment: '' } : permission, accessor),
-    );
+    setRound(round + 1);
   };
+  const isNamed = !UNNAMED_RESOURCES.includes(permission.Resource);
   if (absence !== undefined) return <Unread of={{ 'permission checks': absence }} />;
   return (
     <form class="explain" onSubmit={submit}>
@@ -51,21 +57,21 @@ export function Explain({ accessor }: { accessor?: string }) {
           >
             <option value="read">Read</option>
             <option value="write">Write</option>
-            {permission.Resource === 'key' && <option value="list">List</option>}
+            <option value="list">List</option>
           </select>
         </label>
         <label>
           <span class="unseen">Resource</span>
           <select
             value={permission.Resource}
-            onChange={(event) => change({ Resource: event.currentTarget.value, Access: 'read' })}
+            onChange={(event) => change({ Resource: event.currentTarget.value })}
           >
             {RESOURCES.map((each) => (
               <option key={each}>{each}</option>
             ))}
           </select>
         </label>
-        {!UNNAMED_RESOURCES.includes(permission.Resource) && (
+        {isNamed && (
           <label class="grow">
             <span class="unseen">Name</span>
             <input
@@ -80,11 +86,30 @@ export function Explain({ accessor }: { accessor?: string }) {
         )}
         <button type="submit">Check in {dc}</button>
       </div>
-      {explanation !== '' && (
-        <div role="status">
-          <pre>{explanation}</pre>
-        </div>
-      )}
+      <div role="status">
+        {round > 0 && (
+          <Verdict
+            key={`${round} ${version}`}
+            accessor={accessor}
+            question={isNamed ? permission : { ...permission, Segment: '' }}
+          />
+        )}
+      </div>
     </form>
   );
+}
+
+/** Belongs to one question. `useRead` asks again when the current token's permissions change. */
+function Verdict({ accessor, question }: Pick<ExplainProps, 'accessor'> & { question: AclPermission }) {
+  const { call, dc } = useScope();
+  const { Access, Resource, Segment } = question;
+  const { value = 'Checking…' } = useRead(
+    async () =>
+      Access === 'list' && Resource !== 'key'
+        ? 'Only keys have a list permission.'
+        : explainPermission(call, dc, question, accessor),
+    [],
+  );
+  const name = UNNAMED_RESOURCES.includes(Resource) ? '' : ` ${JSON.stringify(Segment)}`;
+  return <pre>{`${capitalized(Access)} ${Resource}${name} in ${dc}:\n${value}`}</pre>;
 }

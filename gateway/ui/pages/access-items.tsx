@@ -18,6 +18,7 @@ import { capitalized } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { type Fields, record, records, text } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
+import { isUnknownToken } from '../sign-in/account.ts';
 import { Expiry, Holders } from './access-lists.tsx';
 
 export function TokenPage({ accessor }: { accessor: string }) {
@@ -39,7 +40,7 @@ export function TokenPage({ accessor }: { accessor: string }) {
                   ),
                 ],
                 ['Grants', <GrantLinks key="grants" {...token} />],
-                ['Scope', row.Local === true ? 'local to its datacenter' : 'global'],
+                ['Scope', token.isLocal ? 'local to its datacenter' : 'global'],
                 [
                   'Created',
                   <span key="created">
@@ -50,7 +51,7 @@ export function TokenPage({ accessor }: { accessor: string }) {
               ]}
             />
             <h2>Check permissions</h2>
-            <Explain accessor={token.accessor} />
+            <Explain accessor={token.accessor} version={JSON.stringify(row)} />
             {records(row.ExpandedPolicies)
               .map(readExpandedPolicy)
               .map((policy) => (
@@ -137,6 +138,8 @@ function Item({ kind, id, children }: ItemProps) {
   const live = useLive({ path, query: { dc, expanded: kind === 'token' || undefined } }, (response) =>
     record(parseJson(response)),
   );
+  // A missing token gets a 403. If it were the user's own, the sign-in would have replaced this page.
+  const isDeleted = kind === 'token' && isUnknownToken(live.error);
   const [draft] = useAclDraft(kind, id);
   const [wantsForm, setWantsForm] = useState(false);
   const row = draft?.base ?? live.value ?? {};
@@ -175,7 +178,7 @@ function Item({ kind, id, children }: ItemProps) {
       {isEditing ? (
         <AclForm kind={kind} id={id} stored={row} onDone={onDone} />
       ) : (
-        <Loaded live={live}>
+        <Loaded live={isDeleted ? { ...live, error: undefined, value: {} } : live}>
           {() =>
             exists ? (
               children(row)
@@ -228,7 +231,11 @@ function Delete({ kind, id, title, row }: Omit<ItemProps, 'children'> & { title:
       <WriteFailure error={failure} />
       <ConfirmButton
         title={`Delete the ${kind} ${title}?`}
-        text="Clients that depend on it lose its permissions immediately."
+        text={
+          kind === 'token'
+            ? 'Requests with this token are refused from now on.'
+            : 'Its rules stop applying immediately. Tokens lose what it allows, and may gain what it denies.'
+        }
         verb="Delete"
         version={text(row.Hash)}
         act={() =>

@@ -35,6 +35,8 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
     stringList(parseJson(response)),
   );
   const remote = datacenters.value?.includes(dc, 1) ? dc : undefined;
+  const account = 'account' in session ? session.account : undefined;
+  const isForeign = remote !== undefined && account?.isLocal === true;
   const [epoch, nextEpoch] = useReducer((count: number) => count + 1, 0);
   const permissions = useMemo(() => new Permissions(call, clock), [call, clock, epoch]);
   const onPermissionChange = () => {
@@ -42,7 +44,7 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
     nextEpoch(undefined);
   };
   // The servers do not know an agent's recovery token.
-  const hasStoredToken = hasAcls === true && !('account' in session && session.account?.accessor === '');
+  const hasStoredToken = hasAcls === true && account?.accessor !== '';
   const isLoading =
     hasAcls === undefined || (hasAcls && (datacenters.value ?? datacenters.error) === undefined);
   const ownPermissions = hasAcls && datacenters.value?.[0] === dc ? permissions : undefined;
@@ -91,8 +93,10 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
             <span class="unseen">Toggle theme</span>
           </button>
         </div>
-        <Connection watches={watches} remote={remote} />
-        {hasStoredToken && <PermissionWatch key={remote} remote={remote} onChange={onPermissionChange} />}
+        <Connection watches={watches} remote={isForeign ? undefined : remote} />
+        {hasStoredToken && !isForeign && (
+          <PermissionWatch key={remote} remote={remote} onChange={onPermissionChange} />
+        )}
       </header>
       <main id="main" tabIndex={-1}>
         <PartialView watches={watches} />
@@ -103,6 +107,13 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
               <Redirect to={root + addressPath(local, '') + path.slice(root.length) + location.search} />
             )}
           </Loaded>
+        ) : isForeign ? (
+          <>
+            <PageHead title={dc} />
+            <EmptyState title={`This sign-in is valid only in ${datacenters.value?.[0]}`}>
+              Its token is local. Sign in with a global token, or open the UI of a gateway or agent in {dc}.
+            </EmptyState>
+          </>
         ) : (
           <PermissionsContext.Provider value={isLoading ? 'loading' : ownPermissions}>
             <PermissionEpoch.Provider value={epoch}>

@@ -4,7 +4,7 @@ import { AUTHORIZE, readToken, type Token } from '../acl/acl.ts';
 import { ApiError, type CallApi, parseJson, postJson } from '../api.ts';
 import { record, records } from '../model.ts';
 
-export interface Account extends Pick<Token, 'accessor' | 'description' | 'endsMs' | 'user'> {
+export interface Account extends Pick<Token, 'accessor' | 'description' | 'endsMs' | 'isLocal' | 'user'> {
   /** Identifies the person of a single sign-on in this browser. Unlike `user`, nobody else can take it. */
   readonly subject?: string | undefined;
 }

@@ -31,7 +31,7 @@ export function SignInForm({ signIn, onSignedIn, keepsDrafts, children }: SignIn
   const [methods, setMethods] = useState<readonly Method[] | Error>();
   const [failure, setFailure] = useState<string>();
   const [token, setToken] = useState('');
-  const [isKept, setKept] = useState(false);
+  const [isKept, setKept] = useState(() => hasExpired && signIn.wasKept());
   const [isBusy, setBusy] = useState(false);
   const loadMethods = () => void readMethods(signIn.call).then(setMethods, setMethods);
   useEffect(loadMethods, [signIn.call]);
@@ -56,7 +56,8 @@ export function SignInForm({ signIn, onSignedIn, keepsDrafts, children }: SignIn
       class="sign-in-form"
       onSubmit={(event) => {
         event.preventDefault();
-        if (!isBusy) attempt(signIn.withToken(token.trim(), isKept, keepsDrafts).then(onSignedIn));
+        if (!isBusy)
+          attempt(signIn.withToken(token.trim(), isKept, keepsDrafts).then(onSignedIn).then(focusContent));
       }}
     >
       {shownFailure !== '' && (
@@ -119,6 +120,14 @@ export function SignInForm({ signIn, onSignedIn, keepsDrafts, children }: SignIn
       </label>
     </form>
   );
+}
+
+/** The focused field disappears with the next render. */
+function focusContent(): void {
+  requestAnimationFrame(() => {
+    if (document.activeElement === document.body)
+      document.getElementById('main')?.focus({ preventScroll: true });
+  });
 }
 
 async function readMethods(call: CallApi): Promise<Method[]> {

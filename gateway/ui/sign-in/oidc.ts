@@ -8,6 +8,8 @@ import { readStorage, writeStorage } from '../storage.ts';
 const CALLBACK = 'oidc/callback';
 const PENDING_KEY = 'proconsul.oidc';
 
+/** Marks the second window of a login, in which a retry needs no third one. */
+const POPUP_KEY = 'proconsul.popup';
 const SIGNED_OUT_KEY = 'proconsul.signed-out';
 
 /** The provider's session outlasts a sign-out, and would sign the next person in as the last one. */
@@ -76,6 +78,7 @@ export function completeOidc(call: CallApi, root: string): Promise<OidcResult> |
   const query = new URLSearchParams(location.search);
   const pending = JSON.parse(readStorage('sessionStorage', PENDING_KEY) || 'null') as PendingLogin | null;
   writeStorage('sessionStorage', PENDING_KEY, '');
+  if (pending?.isPopup) writeStorage('sessionStorage', POPUP_KEY, 'true');
   history.replaceState(
     null,
     '',
@@ -96,5 +99,6 @@ async function redeem(
   const body = { AuthMethod, ClientNonce, State: query.get('state'), Code: query.get('code') };
   const { SecretID, Subject } = record(await postJson(call, '/v1/acl/oidc/callback', body));
   writeStorage('localStorage', SIGNED_OUT_KEY, '');
-  return { ...pending, token: text(SecretID), subject: text(Subject) };
+  const isPopup = readStorage('sessionStorage', POPUP_KEY) !== '';
+  return { ...pending, isPopup, token: text(SecretID), subject: text(Subject) };
 }

@@ -13,6 +13,8 @@ export interface SavedToken {
   read(): string;
   /** Whether a login in this browser created the token. Other programs may be using a pasted one. */
   isOwn(): boolean;
+  /** Whether it outlasts the browser. */
+  isKept(): boolean;
   /** The subject of that login, if the servers named one. */
   subject(): string | undefined;
   /** @param token '' removes it @param options `isKept`: whether it outlasts the browser */
@@ -46,6 +48,7 @@ export function savedToken(root: string, { clock, random }: Env): SavedToken {
   return {
     read: () => unsealed() ?? readStorage('sessionStorage', TAB_KEY),
     isOwn: () => readStorage('localStorage', key).startsWith(OWN) && unsealed() !== undefined,
+    isKept: () => readStorage('localStorage', key).split('.').length === 3,
     subject: () => /^own-([\w-]+):/.exec(readStorage('localStorage', key))?.[1],
     write(token, { isKept, isOwn, subject = '' } = { isKept: false }) {
       const bytes = new TextEncoder().encode(token);

@@ -16,6 +16,8 @@ export interface SignIn {
   readonly isRedeeming: boolean;
   /** Why that login failed, or ''. */
   readonly failure: string;
+  /** Whether the last sign-in chose to outlast the browser. */
+  wasKept(): boolean;
   withToken(...args: Parameters<Session['signIn']>): Promise<void>;
   withMethod(choice: LoginChoice): Promise<void>;
   signOut(): void;
@@ -48,6 +50,7 @@ export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
       session,
       call,
       isRedeeming: login !== undefined,
+      wasKept: () => saved.isKept(),
       withToken: (...args) => session.signIn(...args).then(() => setFailure('')),
       withMethod: (choice) =>
         beginOidc(call, root, env.random, { ...choice, isPopup: session.state.kind === 'expired' }),

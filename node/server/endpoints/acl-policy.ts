@@ -2,9 +2,10 @@
 
 import { badRequest, notFound, refused } from '../../../shared/errors.ts';
 import type { AclPolicy, AclPolicyRequest, AclRole, AclRoleRequest } from '../../../shared/model/acl.ts';
+import { ignoredDenial } from '../../../shared/model/acl-rules.ts';
 import { BUILT_IN_POLICIES } from '../../acl/built-in.ts';
 import { policyHash, roleHash } from '../../acl/content-hash.ts';
-import { ignoredDenial, parseRules, RULE_RESOURCES } from '../../acl/rules.ts';
+import { parseRules, RULE_RESOURCES } from '../../acl/rules.ts';
 import {
   aclPolicyDelete,
   aclPolicyList,

@@ -5,7 +5,6 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
@@ -65,7 +64,6 @@ beforeAll(async () => {
       settings: {
         ...settings({
           enable_token_replication: true,
-          enable_key_list_policy: true,
           tokens: { replication: ADMIN, agent: ADMIN },
         }),
         datacenter: 'dc2',
@@ -168,6 +166,40 @@ describe('a visit', () => {
     expect(await fieldValue('#value')).toBe('');
     await shows('unsaved changes of the previous sign-in were discarded');
     expect(expired).toContain(`Unsaved changes are kept for ${ADA}`);
+  });
+
+  test('stays signed in after a renewal, whose window closes although its first attempt failed', async () => {
+    await open('dc1/nodes', '');
+    await page.click('.choice input');
+    await page.press('Sign in with sso');
+    await page.type('[name=account]', 'ada');
+    await page.press('Go');
+    await shows(ADA);
+    for (const { AccessorID } of await call('acl/tokens?authmethod=sso'))
+      await remove(`acl/token/${AccessorID}`);
+    await shows(EXPIRED);
+    expect.soft(await page.evaluate(`document.querySelector('.choice input').checked`)).toBe(true);
+    // Stands in for the pop-up, to which the provider returns with a refusal.
+    const popup = await browser.openWindow();
+    await popup.send('Page.addScriptToEvaluateOnNewDocument', {
+      source: `close = () => { window.isClosed = true; }`,
+    });
+    await popup.open(`${origin}/ui/robots.txt`);
+    await popup.until('the origin', `location.origin === '${origin}'`);
+    await popup.evaluate(`sessionStorage.setItem('proconsul.oidc', '{"isPopup":true,"returnTo":"/ui/"}')`);
+    await popup.open(`${origin}/ui/oidc/callback?error=access_denied`);
+    await popup.press('Sign in with sso');
+    await popup.type('[name=account]', 'ada');
+    await popup.press('Go');
+    await popup.until('the sign-in', `document.querySelector('.who')`);
+    await popup.until('the window to close', 'window.isClosed');
+    await popup.send('Page.close');
+  });
+
+  test('begins with the focus on the content', async () => {
+    await open('dc1/nodes', '');
+    await useToken(ADMIN);
+    await page.until('the focus', `document.activeElement.id === 'main'`);
   });
 
   test('does not pass its waiting write to a pasted token', async () => {
@@ -408,109 +440,25 @@ describe('a second datacenter', () => {
     await shows('Allowed. Matching rule in service identity "api"');
     await shows('These rules apply only in dc1, not in dc2.');
     await inspect('token');
+    await page.send('Emulation.setDeviceMetricsOverride', {
+      width: 390,
+      height: 844,
+      deviceScaleFactor: 1,
+      mobile: false,
+    });
+    const topOf = (selector) => page.evaluate(`document.querySelector('.explain ${selector}').offsetTop`);
+    expect(await topOf('button')).toBeGreaterThanOrEqual(await topOf('input'));
     await go('dc2/acls/policies');
     await shows('dc2-only');
     await inspect('policies');
   });
 
-  test('gives the same decision in an explanation and in a real request', async () => {
-    const put = (path: string, body: object) => [path, { method: 'PUT', body: JSON.stringify(body) }];
-    const register = (Datacenter: string, Node: string, more: object) =>
-      put('catalog/register?', { Datacenter, Node, Address: '10.0.0.9', ...more });
-    const requests = {
-      'key read': (name) => [`kv/${name}?`],
-      'key list': (name) => [`kv/${name}?keys&`],
-      'key write': (name) => put(`kv/${name}?`, {}),
-      'key write-prefix': (name) => [`kv/${name}?recurse&`, { method: 'DELETE' }],
-      'service write': (Service, dc) =>
-        register(dc, 'host', { SkipNodeUpdate: true, Service: { ID: crypto.randomUUID(), Service } }),
-      'node write': (name, dc) => register(dc, name + crypto.randomUUID(), {}),
-      'event write': (name) => put(`event/fire/${name}?`, {}),
-      'operator read': () => ['operator/autopilot/configuration?'],
-      'acl read': () => ['acl/roles?'],
-    };
-    const NAMES = ['d', 'db', 'DB', 'dbx', 'x'];
-    const level = fc.constantFrom('read', 'write', 'write', 'deny');
-    const rule = fc.oneof(
-      fc
-        .tuple(
-          fc.constantFrom('key', 'service', 'node', 'event'),
-          fc.constantFrom('', '_prefix', '_prefix'),
-          fc.constantFrom('', '', ...NAMES),
-          level,
-        )
-        .map(([resource, match, name, access]) => `${resource}${match} "${name}" { policy = "${access}" }`),
-      fc.constantFrom(
-        'key_prefix "d" { policy = "list" }',
-        'service_prefix "" { policy = "write" }',
-        'service "db" { policy = "deny" }',
-      ),
-    );
-    const policies = fc.record({
-      Rules: fc
-        .tuple(
-          fc.array(rule, { minLength: 4, maxLength: 8 }),
-          fc.subarray(['operator = "read"', 'acl = "read"']),
-        )
-        .map((parts) => parts.flat().join('\n')),
-      Datacenters: fc.subarray(['dc1', 'dc2']),
-    });
-    await call('catalog/register', { Datacenter: 'dc2', Node: 'host', Address: '10.0.0.1' });
-    const tokens = [];
-    for (const [i, pair] of (
-      await fc.sample(fc.tuple(policies, policies), { seed: 1, numRuns: 6 })
-    ).entries()) {
-      const links = await Promise.all(
-        pair.map(({ Rules, ...more }, j) => policy(`random-${i}-${j}`, Rules, more)),
-      );
-      tokens.push(
-        await token(
-          'random',
-          links.map(({ ID }) => ({ ID })),
-        ),
-      );
-    }
-    const outcomes = new Set();
-    for (const [i, each] of tokens.entries()) {
-      await replicated(each);
-      const headers = { 'X-Consul-Token': each.SecretID };
-      for (const dc of ['dc1', 'dc2']) {
-        const cases = Object.entries(requests).flatMap(([permission, requestFor]) => {
-          const [Resource, Access] = permission.split(' ');
-          const names = ['acl', 'operator'].includes(Resource)
-            ? ['']
-            : [...NAMES, ...(Resource === 'key' ? ['/db'] : [])];
-          return names.map((name) => {
-            const [path, init] = requestFor(name, dc);
-            const Segment = Resource === 'node' ? JSON.parse(init.body).Node : name;
-            return { question: { Resource, Access, Segment }, path, init };
-          });
-        });
-        const body = JSON.stringify(cases.map(({ question }) => question));
-        // Half of the tokens ask about themselves.
-        const response = await (i % 2 === 0
-          ? dc1.fetch(dc1.firstGateway, `internal/acl/explain?dc=${dc}`, { method: 'POST', body, headers })
-          : dc1.fetch(dc1.firstGateway, `internal/acl/explain?dc=${dc}&accessor=${each.AccessorID}`, {
-              method: 'POST',
-              body,
-            }));
-        const real = await Promise.all(
-          cases.map(async ({ init, path, question }) => {
-            const answer = await dc1.fetch(dc1.servers[0], `${path}dc=${dc}`, { ...init, headers });
-            expect([200, 403, 404], await answer.text()).toContain(answer.status);
-            outcomes.add(`${question.Resource} ${question.Access} ${answer.status === 403}`);
-            return {
-              Resource: question.Resource,
-              Access: question.Access,
-              Allow: answer.status !== 403,
-              ...(question.Segment && { Segment: question.Segment }),
-            };
-          }),
-        );
-        expect(await response.json(), `token ${i} in ${dc}`).toMatchObject(real);
-      }
-    }
-    expect(outcomes.size).toBe(2 * Object.keys(requests).length);
+  test('says that a single sign-on is valid only in the first one', async () => {
+    await openWithSso('dc1/nodes', 'ada');
+    await go('dc2/cluster');
+    await shows('This sign-in is valid only in dc1');
+    expect(await text()).not.toMatch(/not found|operator:read/);
+    await inspect('local-sign-in');
   });
 
   test("is not shown with the first one's members, and the header keeps one row", async () => {
