@@ -2,9 +2,12 @@ import { expect, test } from 'vitest';
 import { OUTAGES_PATH } from '../../../shared/health/outages.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { describeRow } from '../history/changes.tsx';
+import { readChecks, readServices } from '../model.ts';
 import { Overview } from '../pages/overview.tsx';
 import { responseOf, showPage } from '../testing/show-page.tsx';
+import { causesOf } from './causes.ts';
 import { pValue } from './exact-test.ts';
+import { explainCauses } from './explain.ts';
 import { findFlapping } from './flapping.ts';
 import { anchorOf, NO_ANCHOR, precedingRows } from './preceding.ts';
 import { describeFields, describeValues, findRuns } from './rollouts.ts';
@@ -262,4 +265,34 @@ test('the overview names a failed rack of hosts with their own service names, an
   await page.respond('/v1/health/state/warning', []);
   expect(page.text()).toMatch(/rack=r2 ?: 6 of 6 instances failing, 0 of 31 elsewhere/);
   expect(page.text().match(/host-\d+/g)).toHaveLength(6);
+});
+
+test.each([
+  ['two errors', [4, 6], 0],
+  ['errors that are each too rare to stand out', [1, 1, 2, 2, 2, 2], 0],
+  ['an instance that is flapping', [4, 5, 1], 1],
+])('a zone that fails with %s is one cause with its true size', (_, counts, flappers) => {
+  const labelled = Array.from({ length: 20 }, (_, n) => ({
+    ...{ id: `web-${n}`, service: 'web', node: 'n', host: `h${n}`, port: 80 },
+    ...{ labels: [`zone=${n < 10 ? 'b' : 'a'}`], isHealthy: n >= 10 },
+  }));
+  const outputs = counts.flatMap((count, at) => Array(count).fill(`error ${'abcdef'[at]}`));
+  const checks = readChecks(
+    outputs.map((Output, n) => ({
+      ...web(n),
+      ServiceName: 'web',
+      CheckID: `up-${n}`,
+      Status: 'critical',
+      Output,
+    })),
+  );
+  const services = readServices([
+    { Name: 'web', InstanceCount: 20, InstanceStates: { critical: 10, passing: 10 } },
+  ]);
+  const noise = checks.splice(0, flappers);
+  const context = { flapping: noise, noise, history: [], labelled, services };
+  const causes = explainCauses(causesOf(checks, services, new Set()), context);
+  expect(causes).toMatchObject([
+    { instances: 10, separation: { label: 'zone=b', inside: 10, failingElsewhere: 0, elsewhere: 10 } },
+  ]);
 });

@@ -6,6 +6,7 @@ import type { Check, ServiceRow } from '../model.ts';
 import {
   type Cause,
   causeOf,
+  causesOf,
   errorOf,
   instanceIdOf,
   instanceKeyOf,
@@ -14,7 +15,7 @@ import {
 } from './causes.ts';
 import { sum } from './exact-test.ts';
 import type { Flapping } from './flapping.ts';
-import type { Label, LabelledInstance } from './labels.ts';
+import { isZone, type Label, type LabelledInstance } from './labels.ts';
 import { isDeployEntry } from './rollouts.ts';
 import { byLabel, type Evidence, findSeparation, isHost, type Separation } from './separation.ts';
 import { separateSingleInstances } from './single-instances.ts';
@@ -25,6 +26,8 @@ export interface Context {
   /** Of the kinds `health` and `service`, newest first. */
   readonly history: readonly HistoryEntry[];
   readonly flapping: readonly Flapping[];
+  /** The failures that `withoutFlapping` has dropped. They count only as part of a failed zone. */
+  readonly noise?: readonly Check[];
 }
 
 /** These bound the work. Further causes stay as they are. */
@@ -33,11 +36,12 @@ const MAX_LABELS_PER_ERROR = 4;
 
 type InstancesOf = (check: Pick<Check, 'node' | 'serviceId'>) => readonly LabelledInstance[];
 
-/** The hosts or nodes of one zone become one cause, and one error with two origins becomes two. */
+/** The hosts, nodes and errors of one zone become one cause, and one error with two origins becomes two. */
 export function explainCauses(causes: readonly Cause[], context: Context): Cause[] {
-  const { flapping, history, labelled, services } = context;
+  const { flapping, history, labelled, noise = [], services } = context;
   // The checks are more recent than the health in `labelled`.
-  const instancesOf = instanceFinder(labelled.map((instance) => ({ ...instance, isHealthy: false })));
+  const suspects = labelled.map((instance) => ({ ...instance, isHealthy: false }));
+  const instancesOf = instanceFinder(suspects);
   const keyOf = ({ id, node }: LabelledInstance) => instanceKeyOf({ node, serviceId: id });
   const unhealthy = new Set(
     [...causes.flatMap(({ checks }) => checks), ...flapping].flatMap(instancesOf).map(keyOf),
@@ -63,30 +67,87 @@ export function explainCauses(causes: readonly Cause[], context: Context): Cause
     .flatMap(instancesOf);
   const place = separateSingleInstances([...new Set(silent)].filter(isSingle), healthySingles, evidence);
   if (place !== undefined) established.add(place.label);
-  const pools = Map.groupBy(causes, ({ example, kind, status }) =>
-    [kind === 'node', status, errorOf(example)].join(),
+  const separate = (failing: readonly LabelledInstance[]) =>
+    findSeparation(failing, evidence) ??
+    separateSingleInstances(failing.filter(isSingle), healthySingles, evidence);
+  const byError = (some: readonly Cause[]): Cause[] => {
+    const pools = Map.groupBy(some, ({ example, kind, status }) =>
+      [kind === 'node', status, errorOf(example)].join(),
+    );
+    return [...pools.values()]
+      .map((pool) => ({ pool, failing: new Set(pool.flatMap(({ checks }) => checks).flatMap(instancesOf)) }))
+      .sort((a, b) => b.failing.size - a.failing.size)
+      .flatMap(({ failing, pool }, at) => {
+        const explained: Cause[] = [];
+        let rest = pool;
+        while (at < MAX_ERRORS && explained.length < MAX_LABELS_PER_ERROR) {
+          const separation = separate([...failing]);
+          if (separation === undefined) break;
+          if (new Set(separation.failing.map(({ service }) => service)).size > 1)
+            established.add(separation.label);
+          for (const instance of separation.failing) failing.delete(instance);
+          const [cause, ...others] = splitOff(rest, separation, instancesOf, services);
+          explained.push(cause);
+          rest = others;
+        }
+        return [...explained, ...withoutChanceHosts(rest, hosts, labelled.length)];
+      });
+  };
+  const explained = byError(causes);
+  const isCritical = ({ status }: Pick<Check, 'status'>) => status === 'critical';
+  const critical = [...causes.flatMap(({ checks }) => checks), ...noise].filter(isCritical);
+  const failing = new Set(critical.flatMap(instancesOf));
+  const found = [...explained.filter(isCritical).map(({ separation }) => separation), separate([...failing])];
+  const zones = Map.groupBy(
+    found.flatMap((each) => (each && isZone(each.label) ? each : [])),
+    ({ label }) => label,
   );
-  return [...pools.values()]
-    .map((pool) => ({ pool, failing: new Set(pool.flatMap(({ checks }) => checks).flatMap(instancesOf)) }))
-    .sort((a, b) => b.failing.size - a.failing.size)
-    .flatMap(({ failing, pool }, at) => {
-      const explained: Cause[] = [];
-      let rest = pool;
-      while (at < MAX_ERRORS && explained.length < MAX_LABELS_PER_ERROR) {
-        const separation =
-          findSeparation([...failing], evidence) ??
-          separateSingleInstances([...failing].filter(isSingle), healthySingles, evidence);
-        if (separation === undefined) break;
-        if (new Set(separation.failing.map(({ service }) => service)).size > 1)
-          established.add(separation.label);
-        for (const instance of separation.failing) failing.delete(instance);
-        const [cause, ...others] = splitOff(rest, separation, instancesOf, services);
-        explained.push(cause);
-        rest = others;
-      }
-      return [...explained, ...withoutChanceHosts(rest, hosts, labelled.length)];
-    })
-    .sort(worstCauseFirst);
+  if (zones.size === 0) return explained.sort(worstCauseFirst);
+  const pool = [...causes.filter(isCritical), ...causesOf(noise.filter(isCritical), services, new Set())];
+  const taken = new Set<LabelledInstance>();
+  const ofZones = [...zones.values()].flatMap((parts) => {
+    const zone = wholeZone(parts, suspects, failing, evidence);
+    // A region may have taken the instances of its zones.
+    if (zone.failing.some((instance) => taken.has(instance))) return [];
+    for (const instance of zone.failing) taken.add(instance);
+    return { ...splitOff(pool, zone, instancesOf, services)[0], name: zone.label };
+  });
+  const rest = causes.flatMap((cause) => (isCritical(cause) ? remainder(cause, taken, instancesOf) : cause));
+  return [...ofZones, ...byError(rest)].sort(worstCauseFirst);
+}
+
+/**
+ * Counts a zone's failures whatever their errors: those of the services that stand out in it, or all if nothing in it
+ * is healthy.
+ *
+ * @param parts the separations with its label
+ */
+function wholeZone(
+  parts: readonly Separation[],
+  all: readonly LabelledInstance[],
+  failing: ReadonlySet<LabelledInstance>,
+  { healthyWith }: Evidence,
+): Separation {
+  const [first] = parts as [Separation];
+  const isInside = ({ labels }: LabelledInstance) => labels.includes(first.label);
+  const servicesOf = (instances: readonly LabelledInstance[]) =>
+    new Set(instances.map(({ service }) => service));
+  const names = servicesOf(
+    healthyWith.has(first.label) ? parts.flatMap((part) => part.failing) : all.filter(isInside),
+  );
+  const peers = all.filter(({ service }) => names.has(service));
+  const inside = peers.filter(isInside);
+  // Services with one instance each have no peers elsewhere.
+  const elsewhere = (inside.length < peers.length ? peers : all).filter((instance) => !isInside(instance));
+  const own = inside.filter((instance) => failing.has(instance));
+  return {
+    label: first.label,
+    equals: own.length === first.failing.length ? (first.equals ?? []) : [],
+    failing: own,
+    inside: inside.length,
+    failingElsewhere: elsewhere.filter((instance) => failing.has(instance)).length,
+    elsewhere: elsewhere.length,
+  };
 }
 
 /** A node's check stands for all instances on it. */
@@ -108,7 +169,6 @@ function splitOff(
 ): [Cause, ...Cause[]] {
   const inside = new Set(separation.failing);
   const isInside = (check: Check) => instancesOf(check).some((instance) => inside.has(instance));
-  const isCovered = (check: Check) => isInside(check) && instancesOf(check).every((each) => inside.has(each));
   const [first, second] = pool.filter(({ checks }) => checks.some(isInside)) as [Cause, ...Cause[]];
   if (second === undefined && first.kind !== 'error' && isHost(separation.label))
     return [first, ...pool.filter((cause) => cause !== first)];
@@ -118,12 +178,17 @@ function splitOff(
   const name = `${errorOf(first.example)} ${separation.label}`;
   return [
     { ...causeOf('label', name, checks, affected), instances: inside.size, separation },
-    ...pool.flatMap((cause) => {
-      const left = cause.checks.filter((check) => !isCovered(check));
-      if (left.length === cause.checks.length) return cause;
-      return left.length === 0 ? [] : causeOf(cause.kind, cause.name, left, cause.services);
-    }),
+    ...pool.flatMap((cause) => remainder(cause, inside, instancesOf)),
   ];
+}
+
+/** The cause without the checks of these instances, if any are left. */
+function remainder(cause: Cause, inside: ReadonlySet<LabelledInstance>, instancesOf: InstancesOf): Cause[] {
+  const isCovered = (instances: readonly LabelledInstance[]) =>
+    instances.length > 0 && instances.every((each) => inside.has(each));
+  const left = cause.checks.filter((check) => !isCovered(instancesOf(check)));
+  if (left.length === cause.checks.length) return [cause];
+  return left.length === 0 ? [] : [causeOf(cause.kind, cause.name, left, cause.services)];
 }
 
 const MAX_CHANCE_HOSTS = 0.05;

@@ -58,6 +58,7 @@ export function useDiagnosis(
       flapping,
       history,
       labelled,
+      noise: [...new Set(problems).difference(new Set(steady))],
       services,
     });
     const instancesOf = instanceFinder(labelled);

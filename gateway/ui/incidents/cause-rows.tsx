@@ -12,7 +12,7 @@ import { UnknownHealthRows, useUnknownHealth } from '../catalog/unknown-health.t
 import { Since, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { errorIfNoValue, IsAbsenceStated, Unread } from '../components/unread.tsx';
-import { type Cause, instanceKeyOf, isDown, outagesOf, servicesOn } from '../diagnosis/causes.ts';
+import { type Cause, errorOf, instanceKeyOf, isDown, outagesOf, servicesOn } from '../diagnosis/causes.ts';
 import { onsetOf } from '../diagnosis/preceding.ts';
 import { selectionFragment } from '../diagnosis/selection.tsx';
 import type { Separation } from '../diagnosis/separation.ts';
@@ -166,9 +166,11 @@ function CauseRow({ cause, changes, diagnosis, isOfService }: CauseListProps & {
   const { href } = useScope();
   const { checks, example, instances, kind, name, reason, separation, services, status } = cause;
   const named = services.slice(0, Math.max(separation ? BRIEF_ABOVE : NAMED_SERVICES, outagesOf(cause)));
-  const isAgentDown = checks.some(({ id }) => id === 'serfHealth');
-  const { size: nodes } = new Set(checks.map(({ node }) => node));
-  const down = nodes === 1 ? `${example.node} is down` : `${pluralize(nodes, 'node')} are down`;
+  const agents = checks.filter(({ id }) => id === 'serfHealth');
+  const isAgentDown = agents.length > 0;
+  const down =
+    agents.length === 1 ? `${agents[0]?.node} is down` : `${pluralize(agents.length, 'node')} are down`;
+  const { size: errors } = new Set(kind === 'label' && !isAgentDown ? checks.map(errorOf) : []);
   const title = isAgentDown ? down : reason;
   const list = services.length === 1 ? href('services', services[0]?.name ?? '') : href('instances');
   const link =
@@ -185,6 +187,7 @@ function CauseRow({ cause, changes, diagnosis, isOfService }: CauseListProps & {
           label={`Output of ${example.id} on ${example.node}`}
         >
           <strong>{title}</strong>
+          {errors > 1 && ` and ${pluralize(errors - 1, 'other error')}`}
           {(kind === 'node' || kind === 'host') && !isAgentDown && ` on ${kind} ${name}`}
         </CheckOutput>
         <span class="quiet">
