@@ -66,4 +66,5 @@ test("the page names the gateway's DNS port, and is sent again when that changes
   const headers = { 'If-None-Match': first.headers.get('ETag') };
   expect((await uiRoutes(bundle, 8610).request('/ui/', { headers })).status).toBe(304);
   expect((await uiRoutes(bundle, 53).request('/ui/', { headers })).status).toBe(200);
+  expect(await (await uiRoutes(bundle).request('/ui/')).text()).toContain('data-dns-port="0"');
 });

@@ -10,7 +10,8 @@ const ROOT = '/ui/';
 /** Left to the agents, which redirect such paths. */
 const UNCLEAN = /\\|\/(?:\.|%2e){1,2}(?:\/|$)/i;
 
-export function uiRoutes(files: UiFiles, dnsPort?: number): Hono {
+/** @param dnsPort 0 if the gateway serves no DNS */
+export function uiRoutes(files: UiFiles, dnsPort = 0): Hono {
   const app = new Hono();
   app.all('/', redirectToUi);
   app.all('/ui', redirectToUi);

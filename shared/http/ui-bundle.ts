@@ -89,12 +89,12 @@ const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '
  *
  * @param path the requested path, still escaped
  * @param root the UI's base path, with leading and trailing slashes
- * @param dnsPort the DNS port of the gateway that serves the page, which its agents do not know
+ * @param dnsPort the DNS port of the gateway that serves the page, which its agents do not know, or 0 if it has none
  */
 export function withRelativeBase(page: Uint8Array, path: string, root: string, dnsPort?: number): Uint8Array {
   const up = (from: string, to: string) =>
     '../'.repeat(Math.max(0, from.split('/').length - to.split('/').length)) || './';
-  const dns = dnsPort ? ` data-dns-port="${dnsPort}"` : '';
+  const dns = dnsPort === undefined ? '' : ` data-dns-port="${dnsPort}"`;
   const base = `<base href="${up(path, root)}" data-api="${up(root, '/')}"${dns}>`;
   return new TextEncoder().encode(new TextDecoder().decode(page).replace(BASE, base));
 }

@@ -172,6 +172,8 @@ function Commands({ name, path }: { name: string; path: string }) {
     <div class="actions">
       {name.includes('.') ? (
         <span class="quiet">DNS does not find a name with a dot.</span>
+      ) : port === 0 ? (
+        <span class="quiet">This gateway serves no DNS.</span>
       ) : (
         <Copy text={`dig @${host} -p ${port} ${domainName} SRV`}>dig</Copy>
       )}
