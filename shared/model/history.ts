@@ -30,7 +30,9 @@ export const HistoryEntry = struct(
     ServiceID: optional(text()),
     CheckID: optional(text()),
     Key: optional(text('The key or deleted prefix. `KIND/NAME` for configuration entries and ACL objects.')),
-    Session: optional(text('The session. For a key, the current lock holder.')),
+    Session: optional(
+      text('The session. For a key, the lock holder after the change, or before a deletion.'),
+    ),
     From: optional(
       text(
         'The previous status or leader, or the node from which a floating service moved. The status of a check without a result is `pending`.',
@@ -70,6 +72,12 @@ export type HistoryEntry = Static<typeof HistoryEntry>;
 /** From this protocol level, entries have the addresses of instances and callers. */
 export const HISTORY_ADDRESS_LEVEL = 10;
 
+/** From this one, a key's deletion names the lock's holder, and a field that stays empty is no change. */
+export const HISTORY_DETAIL_LEVEL = 11;
+
+/** Bounds the cost of a search for words. */
+export const MAX_HISTORY_TEXT = 512;
+
 /** Joins `Caller` and `Via` on the way to the servers, and in storage. */
 export const VIA = ' via ';
 
@@ -92,6 +100,7 @@ export const HistorySearch = struct('', {
   ...HistoryQuery.fields,
   term: text('The name of a service, or the ID or address of an instance.'),
   cursor: text('The `Next` of the previous page.'),
+  text: optional(text('Words for `historyFilter`.', { level: 11 })),
 });
 export type HistorySearch = Static<typeof HistorySearch>;
 

@@ -9,6 +9,7 @@ import {
   type HistorySearch,
   isHistoryKind,
   MAX_HISTORY_LIMIT,
+  MAX_HISTORY_TEXT,
 } from '../../../shared/model/history.ts';
 import { parseRfc3339 } from '../../lib/rfc-3339.ts';
 import { historySearch as searchEndpoint } from '../../rpc/endpoints.ts';
@@ -21,7 +22,8 @@ const DEFAULT_LIMIT = 100;
 /** @throws ConsulError 400 */
 export async function history(request: HttpRequest): Promise<Reply> {
   const { term, cursor, ...query } = searchOf(request);
-  if (term + cursor !== '') throw badRequest('q and cursor are parameters of /v1/history/search');
+  if (term + cursor !== '' || query.text)
+    throw badRequest('q, text and cursor are parameters of /v1/history/search');
   return serveValue(
     request,
     searchEndpoint,
@@ -54,7 +56,10 @@ function searchOf(request: HttpRequest): HistorySearch {
   const cursor = query.text('cursor');
   if (cursor !== '' && !HISTORY_CURSOR.test(cursor))
     throw badRequest('cursor must be the Next of the previous page');
-  return { ...historySelectors(request), kinds, limit, term: query.text('q'), cursor };
+  const text = query.text('text').trim();
+  if (text.length > MAX_HISTORY_TEXT)
+    throw badRequest(`text must have at most ${MAX_HISTORY_TEXT} characters`);
+  return { ...historySelectors(request), kinds, limit, term: query.text('q'), cursor, ...(text && { text }) };
 }
 
 /** @throws ConsulError 400 */

@@ -368,6 +368,32 @@ describe('a search', () => {
     expect(story('web-2')).toEqual(of('web-2'));
   });
 
+  it.each([0, 600])('finds words in every field that a row shows, behind %i others', (others) => {
+    register('pay-float-1', '2001:0db8:0:0:0:0:0:7', 'payments');
+    harness.write(catalogDeregister, deregistration('n1'));
+    for (let i = 0; i < others; i++) register(`other-${i}`, `10.1.0.${i}`, 'other', 'n2');
+    const found = (text) =>
+      search({ text, kinds: ['service'] }).Entries.map(({ Action, ServiceID }) => `${ServiceID} ${Action}`);
+    for (const text of ['deregistered', 'DELETED', 'action:dereg node:n1', 'deregistered'])
+      expect(found(text), text).toEqual(['pay-float-1 deleted']);
+    for (const text of ['float', 'id:pay-float', 'payments', '2001:0db8:0:0:0:0:0:7', '[2001:db8::7]:80'])
+      expect(found(text), text).toEqual(['pay-float-1 deleted', 'pay-float-1 created']);
+    for (const text of ['absent', 'node:payments', 'absent']) expect(found(text), text).toEqual([]);
+  });
+
+  it('finds no word that its reader may not see', () => {
+    register('b', '10.0.0.2', 'secret');
+    register('b', '10.0.0.2');
+    expect(search({ text: 'secret', kinds: ['service'] }).Entries).toHaveLength(2);
+    expect(search({ text: 'secret' }, WEB_READER)).toEqual(search({ text: 'absent' }, WEB_READER));
+  });
+
+  it('lists no change of Meta if it only went from absent to empty', () => {
+    for (const more of [{ Meta: null }, { Meta: {}, Tags: ['a'] }])
+      harness.write(catalogRegister, registration('n1', { Service: service('a', 'web', more) }));
+    expect(search({ kinds: ['service'] }).Entries[0].Detail).toBe('Tags');
+  });
+
   it('finds the change that gave up an address, unless that belonged to another service', () => {
     register('a', '10.0.0.7');
     register('a', '');

@@ -19,7 +19,7 @@ import {
 } from '../change.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
-import { changedFields, record } from '../history/history.ts';
+import { changedContent, record } from '../history/history.ts';
 import { replacementFields } from '../history/replacements.ts';
 import type { NodeRecord } from '../records.ts';
 import {
@@ -218,7 +218,7 @@ export function* ensureNode(change: Change, request: RegisterRequest): Steps<voi
   storeNode(tables, { key: nameKey(node.Node), node, checks: byName?.checks ?? [] });
   raiseTable(tables, 'nodes', index);
   yield* touchNode(change, node.Node);
-  const Detail = changedFields(byName?.node, node);
+  const Detail = changedContent(change.tables, byName?.node, node);
   record(change, 'node', byName === undefined ? 'created' : 'changed', {
     Node: node.Node,
     Detail,
@@ -339,7 +339,7 @@ export function ensureService(change: Change, nodeName: string, registration: Se
     Node: nodeName,
     Service: service.Service,
     ServiceID: service.ID,
-    Detail: changedFields(existing?.service, service),
+    Detail: changedContent(change.tables, existing?.service, service),
     ...replacementFields(change, existing?.service, service, node.node.Address),
   });
 }

@@ -1,6 +1,7 @@
 /** Queries the change history. */
 
 import { hostIn, isRestoreEntry } from '../../../shared/health/history-description.ts';
+import { historyFilter } from '../../../shared/health/history-filter.ts';
 import {
   HISTORY_CURSOR,
   HISTORY_KINDS,
@@ -23,7 +24,7 @@ const MAX_HIDDEN = 10_000;
 
 /**
  * Returns a page of matching entries, newest first. Entries of one command are ordered by kind. A search for a term
- * also lists the snapshot restores that follow a match.
+ * or text also lists the snapshot restores that follow a match.
  *
  * @param visible returns what the reader may see of an entry
  */
@@ -42,9 +43,13 @@ export function* recentChanges(
   });
   const value: HistoryPage = { Entries: [] };
   // Whether hidden entries match a term would disclose them, one guess at a time.
-  const isGuess = visible !== undefined && query.term !== '';
+  const isSearch = query.term !== '' || query.text !== undefined;
+  const isGuess = visible !== undefined && isSearch;
   let [newestIndex, hidden, group, place] = [0, 0, '', 0];
   const host = storedAddress(hostIn(query.term));
+  const hasText = historyFilter(query.text ?? '');
+  const isMatch = (entry: HistoryEntry) =>
+    (query.term === '' || isOfInstance(entry, query.term, host)) && (!query.text || hasText(entry));
   /** The newest match before the last restore that was seen, or 0. */
   let matchIndex = Number.POSITIVE_INFINITY;
   for (;;) {
@@ -57,11 +62,11 @@ export function* recentChanges(
       ?.take();
     if (found === undefined) break;
     let entry = visible ? visible(found) : found;
-    if (query.term !== '' && isRestoreEntry(found)) {
+    if (isSearch && isRestoreEntry(found) && !(entry && isMatch(entry))) {
       if (matchIndex >= found.Index) matchIndex = yield* matchBefore(found.Index, tables, query, visible);
       if (matchIndex === 0) continue;
-    } else if (isGuess && entry && !isOfInstance(entry, query.term, host)) {
-      // It matched by a former name that the reader may not see.
+    } else if (isGuess && entry && !isMatch(entry)) {
+      // It matched by a former name or an author that the reader may not see.
       entry = undefined;
     }
     if (entry !== undefined || !isGuess) newestIndex ||= found.Index;
@@ -90,14 +95,14 @@ export function* recentChanges(
   };
 }
 
-/** The index of the newest visible change to the term's instances before `index`, or 0. */
+/** The index of the newest visible match before `index`, or 0. */
 function* matchBefore(
   index: number,
   tables: Tables,
   query: HistorySearch,
   visible?: (entry: HistoryEntry) => HistoryEntry | undefined,
 ): Steps<number> {
-  const kinds: HistoryKind[] = ['health', 'service', 'node'];
+  const kinds: HistoryKind[] = ['health', 'service', 'node', 'key', 'session', 'acl'];
   const older = { ...query, kinds, sinceMs: 0, limit: 1, cursor: `${index - 1}-0-0` };
   return (yield* recentChanges(tables, older, visible)).value.Entries[0]?.Index ?? 0;
 }
@@ -173,6 +178,7 @@ class Source {
   readonly #maxIndex: number;
   /** The address that the term may be. */
   readonly #host: string;
+  readonly #hasText: (entry: HistoryEntry) => boolean;
   #chunksLeft: number;
   #found: StoredHistoryEntry[];
 
@@ -180,10 +186,11 @@ class Source {
     this.#kind = kind;
     this.#maxIndex = maxIndex;
     this.#host = storedAddress(hostIn(query.term));
+    this.#hasText = historyFilter(query.text ?? '');
     this.#record = record;
     this.#query = query;
     this.#chunksLeft = record.chunks.length;
-    this.#found = recentEntries(record).filter(this.#matches);
+    this.#found = recentEntries(record).filter((entry) => this.#matches(entry) && this.#matchesText(entry));
   }
 
   /** The next entry's index, or 0 if there is none. */
@@ -206,13 +213,34 @@ class Source {
       // A substring test is much faster than parsing a chunk without matches.
       if (!chunk.json.includes(named) && !chunk.json.includes(RECURSIVE_DELETE)) continue;
       if (term + service === '' || mayName(chunk, names))
-        this.#found = entriesOf(chunk).filter(this.#matches);
+        this.#found = this.#withText(chunk).filter(this.#matches);
       yield;
     }
   }
 
   take(): HistoryEntry {
-    const found = this.#found.pop() as StoredHistoryEntry;
+    return this.#entryOf(this.#found.pop() as StoredHistoryEntry);
+  }
+
+  #withText(chunk: HistoryChunk): StoredHistoryEntry[] {
+    const { text } = this.#query;
+    if (text === undefined) return entriesOf(chunk);
+    const missed = textMisses.get(chunk) ?? [];
+    if (missed.includes(text)) return [];
+    const found = entriesOf(chunk).filter((entry) => this.#matchesText(entry));
+    if (found.length === 0) textMisses.set(chunk, [text, ...missed].slice(0, MAX_TEXT_MISSES));
+    return found;
+  }
+
+  #matchesText(entry: StoredHistoryEntry): boolean {
+    return (
+      !this.#query.text ||
+      isRestoreEntry({ Kind: this.#kind, Key: entry.Key }) ||
+      this.#hasText(this.#entryOf(entry))
+    );
+  }
+
+  #entryOf(found: StoredHistoryEntry): HistoryEntry {
     const { Action, FirstTimeMs, Index, TimeMs } = found;
     const entry = { Index, Time: new Date(TimeMs).toISOString(), Kind: this.#kind, Action };
     const [Caller, Via] = found.Caller?.split(VIA) ?? [];
@@ -245,6 +273,9 @@ class Source {
 /** The last names that each chunk did not have, since a blocking query repeats its search after every change. */
 const misses = new WeakMap<HistoryChunk, readonly string[]>();
 const MAX_MISS_LENGTH = 256;
+/** The same for texts. */
+const textMisses = new WeakMap<HistoryChunk, readonly string[]>();
+const MAX_TEXT_MISSES = 4;
 
 /** @param names JSON strings in lower case */
 function mayName(chunk: HistoryChunk, names: readonly string[]): boolean {

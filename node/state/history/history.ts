@@ -8,9 +8,11 @@
 
 import { isSameData } from '../../../shared/collections/same-data.ts';
 import { formatIp, parseIp } from '../../../shared/formats/ip.ts';
+import { isEmptyJson } from '../../../shared/formats/json.ts';
 import type { AclToken } from '../../../shared/model/acl.ts';
 import {
   HISTORY_ADDRESS_LEVEL,
+  HISTORY_DETAIL_LEVEL,
   HISTORY_KINDS,
   type HistoryEntry,
   type HistoryKind,
@@ -160,11 +162,25 @@ export function firstLineOf(text: string): string {
 }
 
 /** Lists the names of the changed fields, or '' for a new object. */
-export function changedFields<T extends object>(before: T | undefined, after: T): string {
+export function changedFields<T extends object>(
+  before: T | undefined,
+  after: T,
+  isSame = isSameData,
+): string {
   if (before === undefined) return '';
   const names = new Set([...Object.keys(before), ...Object.keys(after)]) as Set<keyof T & string>;
   names.delete('ModifyIndex' as keyof T & string);
-  return firstLineOf([...names].filter((name) => !isSameData(before[name], after[name])).join(', '));
+  return firstLineOf([...names].filter((name) => !isSame(before[name], after[name])).join(', '));
+}
+
+/** Like `changedFields`, but an absent list or map equals an empty one. */
+export function changedContent<T extends object>(tables: Tables, before: T | undefined, after: T): string {
+  const ignoresEmpty = clusterLevel(tables) >= HISTORY_DETAIL_LEVEL;
+  return changedFields(
+    before,
+    after,
+    (a, b) => isSameData(a, b) || (ignoresEmpty && isEmptyJson(a) && isEmptyJson(b)),
+  );
 }
 
 /**

@@ -1,10 +1,12 @@
 /** KV writes (set, lock and delete), following Consul's rules for indexes and sessions. */
 
+import { HISTORY_DETAIL_LEVEL } from '../../../shared/model/history.ts';
 import type { Uint64 } from '../../../shared/model/schema.ts';
 import { MAX_LOCK_DELAY_MS } from '../../../shared/model/session.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { Change } from '../change.ts';
 import { BULK_THRESHOLD, BULK_TOUCH_THRESHOLD, Refusal } from '../change.ts';
+import { clusterLevel } from '../cluster-level.ts';
 import { byteText, compoundKey, fromByteText, keysFrom, keysUnder } from '../collections/byte-text.ts';
 import { intern } from '../collections/interning.ts';
 import { ALL, type KeyRange, type MapSnapshot } from '../collections/ordered-map.ts';
@@ -114,7 +116,8 @@ export function copyKey(change: Change, key: string, write: KvWrite | undefined)
     retainValue(change, bytes, existing, true);
     captureKey(change, bytes, existing, true);
     remove(change, bytes, existing);
-    record(change, 'key', 'deleted', { Key: existing.key }, existing.modifyIndex);
+    const Session = clusterLevel(change.tables) >= HISTORY_DETAIL_LEVEL ? existing.session : '';
+    record(change, 'key', 'deleted', { Key: existing.key, Session }, existing.modifyIndex);
     addTombstone(change, bytes);
   }
 }

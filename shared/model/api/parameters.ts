@@ -48,6 +48,10 @@ export const QUERY_PARAMETERS = {
     'Filters by the name of a service, or the ID or address of an instance or the address of a node. A port is ignored.',
     { json: 'q' },
   ),
+  'history-text': text(
+    'Filters by words, each of which must be part of an entry, ignoring case. A prefix selects one field: `service:`, `id:`, `address:`, `node:`, `key:`, `action:`, `by:` or `detail:`. Needs 0.12.0 on the agent and the servers.',
+    { json: 'text' },
+  ),
   cursor: text('The `Next` of the previous page, which had the same filters.'),
   'undo-kind': several('Filters by kind: `key`, `service`, `query`, `policy` or `role`.', { json: 'kind' }),
   'min-index': int('Selects writes from this Raft index on.'),

@@ -311,11 +311,13 @@ export const SERVER_OPERATIONS = {
     ),
   ),
   historySearch: extension(
-    get('/v1/history/search', 'storable', 'The same in pages, also by instance ID or address.', HistoryPage, [
-      ...HISTORY,
-      'history-q',
-      'cursor',
-    ]),
+    get(
+      '/v1/history/search',
+      'storable',
+      'The same in pages, also by instance ID, address or any word.',
+      HistoryPage,
+      [...HISTORY, 'history-q', 'history-text', 'cursor'],
+    ),
   ),
   undoList: extension(
     get(
