@@ -111,3 +111,11 @@ describe('error explanations', () => {
     expect(explain(new ApiError(status, message))).toMatchObject({ title, isAboutToken });
   });
 });
+
+test.each([
+  [400, 'disable_http_unprintable_char_filter'],
+  [500, 'status 500'],
+  [0, 'no reason'],
+])('an error with status %i and no text has a reason', (status, reason) => {
+  expect(new ApiError(status, '').message).toContain(reason);
+});

@@ -25,13 +25,19 @@ export interface ApiResponse {
   readonly fingerprint?: string | undefined;
 }
 
-/** A failed API request. `message` is the server's error text; `status` is 0 if there was no response. */
+/** Stands for the empty 400 with which agents refuse a path. */
+export const UNPRINTABLE =
+  'The name has a control character, an invisible one or an unusual space, which agents accept in a URL only with disable_http_unprintable_char_filter.';
+
+/** A failed API request. `message` is the server's error text, and never empty; `status` is 0 if there was no response. */
 export class ApiError extends RequestError {
   override readonly name = 'ApiError';
 
   constructor(status: number, message: string) {
     super('', status, message);
-    this.message = message;
+    this.message =
+      message ||
+      (status === 400 ? UNPRINTABLE : `The request failed with status ${status}, and no reason was given.`);
   }
 }
 
@@ -197,6 +203,7 @@ export function explain(error: ApiError): Explanation {
     return outage('The cluster cannot be reached', 'Check that its servers are running.');
   if (status === 429 || status === 503)
     return plain('The agent is busy', 'It is temporarily rejecting requests.');
+  if (message === UNPRINTABLE) return plain('This name needs disable_http_unprintable_char_filter', '');
   if (status === 413) return plain('Too large', 'The agent does not accept values of this size.');
   return plain(`The agent returned an error (${status})`, '');
 }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { bestMatches, matchesFilter } from './components/filter.ts';
+import { matchesFilter } from '../../shared/formats/word-filter.ts';
+import { bestMatches } from './components/filter.ts';
 import {
   byName,
   byteSize,

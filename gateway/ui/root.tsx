@@ -4,6 +4,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
 import { addressPath, parseAddress } from './address.ts';
 import { BackgroundWrites } from './instance-editing/writer.tsx';
+import { withKeyTransactions } from './kv/kv-transactions.ts';
 import { Support } from './live/support.ts';
 import { createWatches } from './live/watches.ts';
 import { type Scope, ScopeContext } from './scope.ts';
@@ -75,7 +76,7 @@ function Pages({
   const [backend, setBackend] = useState(support.backend);
   useLayoutEffect(() => support.follow(visit.call, env.clock, () => setBackend(support.backend)), []);
   const watches = useMemo(
-    () => createWatches(support.guard(visit.call), env, visit.responses),
+    () => createWatches(withKeyTransactions(support.guard(visit.call), env.clock), env, visit.responses),
     [visit.responses],
   );
   useLayoutEffect(() => watches.close, [watches]);

@@ -1,7 +1,7 @@
 /** The context available to every page, and hooks for live data. */
 
 import { createContext } from 'preact';
-import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
+import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
 import type { Clock } from '../../shared/env.ts';
 import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
 import { absenceText, type Backend, lacks } from '../../shared/model/api/support.ts';
@@ -14,7 +14,7 @@ export interface Scope {
   readonly dc: string;
   /** `http://127.0.0.1:8500`, for command lines that the user may copy. */
   readonly origin: string;
-  /** Set if a gateway that listens for DNS serves the page. */
+  /** Set if a gateway serves the page. 0 if it does not listen for DNS. */
   readonly dnsPort?: number | undefined;
   /** Fails with `AbsenceError` if the cluster lacks the operation. So do watches. */
   readonly call: CallApi;
@@ -67,6 +67,15 @@ export function useLive<T>(request: ApiRequest, read: (response: ApiResponse) =>
   // Close synchronously to free the blocking-query slot for other watches.
   useLayoutEffect(() => () => live.close(), [live]);
   return live;
+}
+
+/** Keeps a watch that may be polled from lagging behind a related one. @param index of that one's response */
+export function useRefreshOnChange(index: number | undefined, refresh: () => void): void {
+  const seen = useRef(index);
+  useEffect(() => {
+    if (seen.current !== undefined && seen.current !== index) refresh();
+    seen.current = index;
+  }, [index, refresh]);
 }
 
 /** Returns a part of the visit, and re-renders the component when it changes. */

@@ -1,6 +1,9 @@
 /** Inspects the computed colours and the geometry of a page in the browser. */
 
-import type { BrowserPage } from './browser.ts';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { type BrowserPage, violations } from './browser.ts';
 
 /** An expression for the number of visible elements that are painted in a shade of green. */
 export const GREEN_COUNT = `[...document.querySelectorAll('body *')].filter((element) =>
@@ -71,4 +74,29 @@ export async function layoutProblems(page: BrowserPage): Promise<string[]> {
     }
   }
   return problems;
+}
+
+/**
+ * Checks the screen's accessibility in dark mode, and that it fits a phone and a laptop. `UI_SCREENSHOTS` names a
+ * directory for pictures of both.
+ */
+export async function inspectScreen(page: BrowserPage, name: string): Promise<void> {
+  const folder = process.env.UI_SCREENSHOTS;
+  const features = [{ name: 'prefers-color-scheme', value: 'dark' }];
+  await page.send('Emulation.setEmulatedMedia', { features });
+  for (const width of [390, 1240]) {
+    await page.send('Emulation.setDeviceMetricsOverride', {
+      width,
+      height: 844,
+      deviceScaleFactor: 1,
+      mobile: false,
+    });
+    await page.evaluate('new Promise(requestAnimationFrame)');
+    expect.soft(await page.evaluate('document.documentElement.scrollWidth'), name).toBeLessThanOrEqual(width);
+    if (folder === undefined) continue;
+    mkdirSync(folder, { recursive: true });
+    const { data } = await page.send('Page.captureScreenshot');
+    writeFileSync(join(folder, `${name}-${width}.png`), String(data), 'base64');
+  }
+  expect.soft(await violations(page), name).toEqual([]);
 }

@@ -1,10 +1,10 @@
 /** A list with filter controls. The filter state is stored in the URL. */
 
 import type { ComponentChildren } from 'preact';
+import { matchesFilter, type Searchable } from '../../../shared/formats/word-filter.ts';
 import { INSTANCE_STATES, type InstanceState } from '../../../shared/model/instance-state.ts';
 import { numbers, pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
-import { matchesFilter, type Searchable } from './filter.ts';
 import { EmptyState } from './parts.tsx';
 
 interface ChipHealth {
@@ -27,8 +27,6 @@ export interface FilteredListProps<T> {
   readonly aside?: ComponentChildren;
   /** Further URL parameters that "Clear the filter" removes. */
   readonly otherFilters?: readonly string[];
-  /** Shown if no item matches. */
-  readonly emptyTitle?: string | undefined;
   /** Renders the matching items. */
   readonly children: (found: readonly T[]) => ComponentChildren;
 }
@@ -41,7 +39,6 @@ export function FilteredList<T>({
   noun,
   aside,
   otherFilters = [],
-  emptyTitle = 'Nothing matches',
   children,
 }: FilteredListProps<T>) {
   const { query, narrow } = useScope();
@@ -61,18 +58,7 @@ export function FilteredList<T>({
     <>
       <search class="controls">
         {status !== undefined && <Chips chips={chips} statuses={items.map(status)} wanted={wanted} />}
-        <label class="grow">
-          <span class="unseen">Filter {noun[1]}</span>
-          <input
-            type="search"
-            value={filter}
-            placeholder={`Filter by ${fields.join(', ')}`}
-            autocomplete="off"
-            spellcheck={false}
-            data-filter
-            onInput={(event) => narrow({ filter: event.currentTarget.value })}
-          />
-        </label>
+        <FilterField noun={noun[1]} fields={fields} />
         <p class="quiet count" role="status">
           {found.length < items.length && `${found.length} of `}
           {(found.length < items.length || status === undefined) && all}
@@ -80,7 +66,7 @@ export function FilteredList<T>({
         {aside}
       </search>
       {found.length === 0 ? (
-        <EmptyState title={emptyTitle}>
+        <EmptyState title="Nothing matches">
           <button
             type="button"
             onClick={() =>
@@ -96,6 +82,33 @@ export function FilteredList<T>({
         children(found)
       )}
     </>
+  );
+}
+
+/** Edits the URL parameter `filter`. @param resets the parameters that are valid only with the previous filter */
+export function FilterField({
+  noun,
+  fields,
+  resets,
+}: {
+  noun: string;
+  fields: readonly string[];
+  resets?: Readonly<Record<string, ''>>;
+}) {
+  const { query, narrow } = useScope();
+  return (
+    <label class="grow">
+      <span class="unseen">Filter {noun}</span>
+      <input
+        type="search"
+        value={query.get('filter') ?? ''}
+        placeholder={`Filter by ${fields.join(', ')}`}
+        autocomplete="off"
+        spellcheck={false}
+        data-filter
+        onInput={(event) => narrow({ ...resets, filter: event.currentTarget.value })}
+      />
+    </label>
   );
 }
 

@@ -254,7 +254,7 @@ export function Note({ status, title, children }: NoteProps) {
 
 /** The server's error text, truncated because a proxy's error page can be long. */
 export function ServerText({ text }: { text: string }) {
-  return text === '' ? null : (
+  return (
     <p>
       <code>{text.slice(0, 500)}</code>
     </p>

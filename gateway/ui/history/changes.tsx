@@ -14,17 +14,26 @@ import { type Column, Table } from '../components/table.tsx';
 import { errorIfNoValue, Unread } from '../components/unread.tsx';
 import { pluralize, type Status, timeOf, withLocalTimes } from '../format.ts';
 import { kvParts } from '../kv/kv-key.ts';
-import { type Scope, useLive, useScope } from '../scope.ts';
+import { type Scope, useLive, useRefreshOnChange, useScope } from '../scope.ts';
 import { authorOf, type ChangeRow, isTokenChange, keyOf, readChanges } from './history.ts';
 
 const RECENT_LIMIT = 8;
 
 /**
  * Shows the latest changes that match a `/v1/history` filter such as `{ service: 'web' }`, if there are any.
+ *
+ * @param index of the page's own watch of the same objects
  */
-export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
+export function LastChanges({
+  of,
+  index,
+}: {
+  of: Readonly<Record<string, string>>;
+  index?: number | undefined;
+}) {
   const { dc, href } = useScope();
   const live = useLive({ path: '/v1/history', query: { dc, ...of, limit: RECENT_LIMIT } }, readChanges);
+  useRefreshOnChange(index, live.refresh);
   const changes = live.value ?? [];
   if (changes.length === 0) return <Unread of={{ 'recent changes': errorIfNoValue(live) }} />;
   return (
@@ -60,7 +69,12 @@ export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
             <span title={entry.Kind === 'health' ? entry.Detail : detail}>
               {isMaintenanceEntry(entry) ? withLocalTimes(detail, nowMs) : detail}
             </span>
-            <Caller {...entry} />
+            {authorOf(entry) !== undefined && (
+              <>
+                {' '}
+                <Caller {...entry} />
+              </>
+            )}
           </>
         );
       },
@@ -68,7 +82,12 @@ export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
     {
       title: 'By',
       width: '190px',
-      cell: (entry) => <span title={entry.Accessor}>{authorOf(entry)}</span>,
+      cell: (entry) =>
+        authorOf(entry) === undefined ? (
+          <Caller {...entry} />
+        ) : (
+          <span title={[entry.Accessor, callerOf(entry)].join(' ').trim()}>{authorOf(entry)}</span>
+        ),
     },
     ...moreColumns,
   ];
@@ -151,10 +170,18 @@ export function describeRow(row: ChangeRow): HistoryDescription {
 }
 
 /** A combined row names a caller only if all its changes have that one. */
-function Caller(row: ChangeRow) {
+function callerOf(row: ChangeRow): string {
   const caller = describeCaller(row);
-  if (caller === '' || row.bulk?.some((entry) => describeCaller(entry) !== caller)) return null;
-  return <span class="quiet"> {caller}</span>;
+  return row.bulk?.some((entry) => describeCaller(entry) !== caller) ? '' : caller;
+}
+
+function Caller(row: ChangeRow) {
+  const caller = callerOf(row);
+  return caller === '' ? null : (
+    <span class="quiet" title={caller}>
+      {caller}
+    </span>
+  );
 }
 
 function Timestamp({ time }: { time: string }) {

@@ -13,9 +13,9 @@ import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts
 import { Confirmation } from '../components/confirmation.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
 import { useRemovalWarnings } from '../consumers/views.tsx';
-import { numbers, pluralize } from '../format.ts';
+import { byName, numbers, pluralize } from '../format.ts';
 import { draftId, useScope } from '../scope.ts';
-import { StartMaintenance } from './maintenance-dialog.tsx';
+import { IN_MAINTENANCE, MaintenanceDialog } from './maintenance-dialog.tsx';
 import { instanceDraft } from './registry.ts';
 import type { Writer } from './writer.tsx';
 
@@ -35,6 +35,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
   const withUndo = useUndoOffer();
   // No instance joins the open dialog, and each keeps the version that was seen.
   const [chosen, setChosen] = useState<readonly RegisteredInstance[]>();
+  const [asked, ask] = useState<'start' | 'end'>();
   const present = new Set(chosen && instances.map(instanceKey));
   const doomed = chosen?.filter((instance) => present.has(instanceKey(instance))) ?? [];
   const writable = instances.filter((instance) => readOnlyReason(instance) === undefined);
@@ -79,16 +80,35 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
   return (
     <>
       {active.length > 0 && (
-        <StartMaintenance
+        <button type="button" disabled={writer.isRunning} onClick={() => ask('start')}>
+          Start maintenance
+        </button>
+      )}
+      {asked === 'start' && (
+        <MaintenanceDialog
           subject={pluralize(active.length, 'instance')}
-          isDisabled={writer.isRunning}
+          text={IN_MAINTENANCE}
           start={(reason, forMs) => maintain(true, reason, forMs)}
+          close={() => ask(undefined)}
         />
       )}
       {inMaintenance.length > 0 && (
-        <button type="button" disabled={writer.isRunning} onClick={() => maintain(false, '')}>
+        <button
+          type="button"
+          disabled={writer.isRunning}
+          onClick={() => (instances.length > 1 ? ask('end') : maintain(false, ''))}
+        >
           End maintenance
         </button>
+      )}
+      {asked === 'end' && (
+        <Confirmation
+          title={`End the maintenance of ${pluralize(inMaintenance.length, 'instance')}?`}
+          text={`They are in maintenance for ${reasonsOf(inMaintenance)}.`}
+          verb="End maintenance"
+          act={() => void maintain(false, '')}
+          close={() => ask(undefined)}
+        />
       )}
       <button class="danger" type="button" disabled={writer.isRunning} onClick={() => setChosen(instances)}>
         Deregister
@@ -130,9 +150,17 @@ function Deregistration({ chosen, doomed, ...dialog }: DeregistrationProps) {
 }
 
 function namesOf(instances: readonly RegisteredInstance[]): string {
-  const names = instances
-    .slice(0, MAX_NAMED)
-    .map(({ Definition }) => idOf(Definition))
-    .join(', ');
-  return instances.length > MAX_NAMED ? `${names} and ${instances.length - MAX_NAMED} more` : names;
+  return shortList(instances.map(({ Definition }) => idOf(Definition)));
+}
+
+/** The rarest first, because those are the ones that a bulk action overlooks. */
+function reasonsOf(instances: readonly RegisteredInstance[]): string {
+  const groups = [...Map.groupBy(instances, ({ Maintenance }) => Maintenance)];
+  groups.sort(([a, x], [b, y]) => x.length - y.length || byName(a, b));
+  return shortList(groups.map(([reason, { length }]) => `“${reason}” (${numbers.format(length)})`));
+}
+
+function shortList(items: readonly string[]): string {
+  const named = items.slice(0, MAX_NAMED).join(', ');
+  return items.length > MAX_NAMED ? `${named} and ${items.length - MAX_NAMED} more` : named;
 }

@@ -231,14 +231,15 @@ function checkOf({ name, kind, check }: CheckSlot, typed: Fields): CheckDefiniti
   return [codes === undefined ? changed : withStatusCodes(changed, parseStatusCodes(codes))];
 }
 
-/** A clone has no owner, who would prune it, and none of the original's check IDs or its sidecar port. */
+/** A clone has no owner, who would prune it, and none of the original's check IDs, tagged addresses or sidecar port. */
 function cloneOf(original: ServiceDefinition): ServiceDefinition {
   const checks = (service: Pick<ServiceDefinition, 'Checks'>) =>
     checksOf(service).map(({ CheckID: _, ...check }) => check);
-  const { Connect } = original;
+  const { TaggedAddresses: _addresses, ...rest } = original;
+  const { Connect } = rest;
   const { Port: _, ...sidecar } = Connect?.SidecarService ?? {};
   return {
-    ...withOwner(original, ''),
+    ...withOwner(rest, ''),
     Checks: checks(original),
     ...(Connect?.SidecarService && {
       Connect: { ...Connect, SidecarService: { ...sidecar, Checks: checks(sidecar) } },

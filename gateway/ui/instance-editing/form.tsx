@@ -44,7 +44,9 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
   const send = useSend();
   const isNew = editing === undefined;
   const [draft, setDraft, endDraft] = useDraft<Edit>(
-    editing ? instanceDraft(editing) : `new instance ${idOf(template)}`,
+    editing
+      ? instanceDraft(editing)
+      : `${template.ID === undefined ? 'new instance of' : 'clone of'} ${idOf(template)}`,
   );
   const [problems, setProblems] = useState<readonly CellProblem[]>([]);
   const [isInDoubt, setInDoubt] = useState(false);

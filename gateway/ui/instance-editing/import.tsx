@@ -1,6 +1,6 @@
 /** Imports instances from files or pasted cells, with the planner of `proconsul apply`. */
 
-import { useContext, useEffect, useState } from 'preact/hooks';
+import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { COLUMNS } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -39,6 +39,11 @@ export function ImportPage() {
   const [draft = EMPTY, setDraft, endDraft] = useDraft<ImportDraft>('import of instances');
   const { source, choices } = draft;
   const setSource = (next: Source): void => setDraft({ ...draft, source: next });
+  const fileInput = useRef<HTMLInputElement>(null);
+  const removeFiles = (): void => {
+    if (fileInput.current) fileInput.current.value = '';
+    setSource({ ...source, sheet: '', files: [] });
+  };
   // Without cells there is nothing to lose.
   useEffect(
     () => () => setDraft((last) => (last?.source.text || last?.source.files.length ? last : undefined)),
@@ -92,6 +97,7 @@ export function ImportPage() {
           <div class="field">
             <label for="files">Or choose Excel, CSV, YAML, JSON or HCL files (up to 16 MiB)</label>
             <input
+              ref={fileInput}
               id="files"
               type="file"
               multiple
@@ -101,7 +107,12 @@ export function ImportPage() {
               }
             />
             {source.files.length > 0 && (
-              <p class="quiet">Chosen: {source.files.map(({ name }) => name).join(', ')}</p>
+              <p>
+                Chosen: <strong>{source.files.map(({ name }) => name).join(', ')}</strong>{' '}
+                <button type="button" onClick={removeFiles}>
+                  Remove
+                </button>
+              </p>
             )}
           </div>
           <SelectField

@@ -1,14 +1,14 @@
 /** The instances of all services, with Meta columns and actions for a selection. */
 
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
+import type { Searchable } from '../../../shared/formats/word-filter.ts';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { IfAllowed, writingAny } from '../acl/permissions.tsx';
 import { Mistakes } from '../catalog/mistakes.tsx';
 import { ProbedElsewhere } from '../catalog/probed-elsewhere.tsx';
 import { SyncBadge, useSyncProblems } from '../catalog/sync-problems.tsx';
-import type { Searchable } from '../components/filter.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags, Until } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
@@ -33,6 +33,7 @@ import { FirstService } from './first-service.tsx';
 import { useMaintenanceOnsets } from './maintenance.tsx';
 import { ColumnFilters, matchesColumns, metaKeys, metaValue, shownKeys } from './meta-columns.tsx';
 import { instancePath, useInstances } from './registry.ts';
+import { scrapeParameters } from './scrape-config.tsx';
 import { useWriter, type Writer } from './writer.tsx';
 
 export function InstanceList() {
@@ -47,13 +48,14 @@ export function InstanceList() {
     [instances.value, sorting.name, sorting.isDescending],
   );
   const isSelected = useSelection();
+  const ticks = useTicks(instances.value);
   const service = query.get('service');
   const forService = service ? `?service=${encodeURIComponent(service)}` : '';
   return (
     <>
       <PageHead title="Instances">
         <div class="actions">
-          <a class="button" href={href('instances', 'prometheus') + forService}>
+          <a class="button" href={`${href('instances', 'prometheus')}?${scrapeParameters(query)}`}>
             Scrape configuration
           </a>
           <IfAllowed to={writingAny('service')}>
@@ -94,6 +96,7 @@ export function InstanceList() {
                     all={all}
                     found={found}
                     keys={shown}
+                    ticks={ticks}
                     writer={writer}
                     refresh={instances.refresh}
                   />
@@ -105,6 +108,17 @@ export function InstanceList() {
       </Loaded>
     </>
   );
+}
+
+/** The keys of the ticked instances. A tick outlasts any filter, and ends with its instance. */
+function useTicks(all: readonly RegisteredInstance[] | undefined) {
+  const [draft] = useDraft<BulkDraft>(BULK_DRAFT);
+  const [checked, setChecked] = useState(draft?.checked ?? new Set<string>());
+  useLayoutEffect(() => {
+    const left = all && checked.size > 0 ? checked.intersection(new Set(all.map(instanceKey))) : checked;
+    if (left.size < checked.size) setChecked(left);
+  }, [all]);
+  return [checked, setChecked] as const;
 }
 
 function searchable(instance: RegisteredInstance): Searchable {
@@ -124,6 +138,7 @@ interface SelectableTableProps {
   readonly found: readonly RegisteredInstance[];
   /** The Meta columns. */
   readonly keys: readonly string[];
+  readonly ticks: ReturnType<typeof useTicks>;
   readonly writer: Writer;
   readonly refresh: () => void;
 }
@@ -136,16 +151,18 @@ const WEIGHT: Column<RegisteredInstance> = {
   cell: ({ Definition }) => weightOf(Definition),
 };
 
+const BULK_DRAFT = 'bulk edit';
+
 interface BulkDraft {
   readonly mode: BulkMode;
   readonly checked: ReadonlySet<string>;
   readonly edit: BulkEdit;
 }
 
-function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableProps) {
+function SelectableTable({ all, found, keys, ticks, writer, refresh }: SelectableTableProps) {
   const { href } = useScope();
-  const [draft, setDraft, endDraft] = useDraft<BulkDraft>('bulk edit');
-  const [checked, setChecked] = useState(draft?.checked ?? new Set<string>());
+  const [draft, setDraft, endDraft] = useDraft<BulkDraft>(BULK_DRAFT);
+  const [checked, setChecked] = ticks;
   const [mode, setMode] = useState(draft?.mode);
   useEffect(() => {
     if (checked !== draft?.checked || mode !== draft.mode)

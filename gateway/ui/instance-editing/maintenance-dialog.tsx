@@ -1,41 +1,41 @@
-/** The button and dialog that start the maintenance of instances or a node. */
+/** The dialog that starts the maintenance of instances or a node. */
 
-import { useState } from 'preact/hooks';
-import { Dialog } from '../components/dialogs.tsx';
+import { Confirmation, type ConfirmationProps } from '../components/confirmation.tsx';
 import { parseSpanMs } from '../format.ts';
 import { useDraft } from '../scope.ts';
 
 const MAX_DURATION_MS = 10 * 365 * 86_400_000;
 const EMPTY = { reason: '', duration: '' };
 
-interface StartMaintenanceProps {
+export const IN_MAINTENANCE =
+  'An instance in maintenance is omitted from DNS responses, and the API reports it as critical.';
+
+export interface MaintenanceDialogProps extends Pick<ConfirmationProps, 'isLoading' | 'text'> {
   /** `3 instances` */
   readonly subject: string;
-  readonly isDisabled?: boolean;
   /** Resolves to whether it was started. @param forMs undefined for maintenance without an end */
   readonly start: (reason: string, forMs: number | undefined) => Promise<boolean>;
+  readonly close: () => void;
 }
 
-export function StartMaintenance({ subject, isDisabled, start }: StartMaintenanceProps) {
-  const [isOpen, setOpen] = useState(false);
+export function MaintenanceDialog({ subject, start, close, ...effect }: MaintenanceDialogProps) {
   // One draft for all subjects, since a subject can shrink or disappear while its draft exists.
   const [input = EMPTY, setInput, endDraft] = useDraft<typeof EMPTY>('maintenance');
-  const forMs = parseSpanMs(input.duration);
+  const [reason, forMs] = [input.reason.trim(), parseSpanMs(input.duration)];
   const isValid = forMs === undefined ? !input.duration.trim() : forMs > 0 && forMs <= MAX_DURATION_MS;
   return (
-    <>
-      <button type="button" disabled={isDisabled} onClick={() => setOpen(true)}>
-        Start maintenance
-      </button>
-      {isOpen && (
-        <Dialog
-          title={`Start maintenance for ${subject}`}
-          onClose={async (choice) => {
-            setOpen(false);
-            if (choice !== 'start' || (await start(input.reason, forMs))) endDraft();
-          }}
-        >
-          <p>An instance in maintenance is omitted from DNS responses, and the API reports it as critical.</p>
+    <Confirmation
+      {...effect}
+      title={`Start maintenance for ${subject}`}
+      verb="Start"
+      isInvalid={!isValid || reason === ''}
+      act={() => void start(reason, forMs).then((isStarted) => isStarted && endDraft())}
+      close={(decision) => {
+        if (decision === 'cancelled') endDraft();
+        close();
+      }}
+      fields={
+        <>
           <div class="field">
             <label for="reason">Reason</label>
             <input
@@ -61,16 +61,8 @@ export function StartMaintenance({ subject, isDisabled, start }: StartMaintenanc
               Such as 30m, 1h 30m or 2d, up to ten years.
             </p>
           </div>
-          <div class="actions">
-            <button class="primary" type="submit" value="start" disabled={!isValid}>
-              Start
-            </button>
-            <button type="submit" value="cancel" formNoValidate>
-              Cancel
-            </button>
-          </div>
-        </Dialog>
-      )}
-    </>
+        </>
+      }
+    />
   );
 }

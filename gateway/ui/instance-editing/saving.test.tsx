@@ -198,6 +198,9 @@ describe('the list', () => {
     await page.press('Start maintenance');
     await page.type('#reason', 'disk');
     await page.respond(CATALOG_DEFINITIONS_PATH, all.slice(1));
+    await page.confirm();
+    expect(page.calls).toEqual([]);
+    await page.press('Start maintenance');
     expect(page.find('#reason').value).toBe('disk');
     await page.confirm();
     await expect.poll(() => page.visit.hasUnsavedWork).toBe(false);
@@ -240,6 +243,9 @@ describe('the page of an instance', () => {
   ])('starts maintenance for %j', async (text, sent) => {
     const page = await show(<InstancePage id="web" />, [instanceOf(WEB)]);
     await page.press('Start maintenance');
+    await page.type('#reason', ' ');
+    expect(page.button('Start').disabled).toBe(true);
+    await page.type('#reason', 'disk');
     await page.type('#for', '2 months');
     expect(page.button('Start').disabled).toBe(true);
     await page.type('#for', text);

@@ -1,7 +1,7 @@
 /** Imports the JSON of `proconsul kv export`, after a preview. */
 
 import { useState } from 'preact/hooks';
-import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
+import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { Messages } from '../components/messages.tsx';
@@ -13,7 +13,7 @@ import { useWriter } from '../instance-editing/writer.tsx';
 import { useRead } from '../live/use-read.ts';
 import { useDraft, useScope } from '../scope.ts';
 import { MAX_FILE_BYTES, readExport } from './entries.ts';
-import { planImport } from './plan.ts';
+import { type ImportPlan, planImport } from './plan.ts';
 
 interface Source {
   readonly file: File | undefined;
@@ -84,14 +84,24 @@ interface PreviewProps {
 
 function Preview({ file, prefix, apply }: PreviewProps) {
   const { call, dc } = useScope();
-  const plan = async (signal: AbortSignal): Promise<Plan<ServiceStep>> => {
+  const plan = async (signal: AbortSignal): Promise<ImportPlan> => {
     if (file.size > MAX_FILE_BYTES) throw new Error('The file is too large. Use "proconsul kv import".');
     const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
     return planImport(call, dc, readExport(text, prefix.trim()), signal);
   };
   const { value } = useRead((signal) => plan(signal).catch(messageOf), []);
   if (typeof value === 'string') return <Messages title="Nothing was imported" lines={[value]} />;
-  if (value !== undefined) return <PlanPreview plan={value} apply={() => apply(value.steps)} />;
+  if (value !== undefined)
+    return (
+      <>
+        <Messages
+          status="warning"
+          title="Sessions hold these keys, and would keep their locks with values that they did not write"
+          lines={value.locked}
+        />
+        <PlanPreview plan={value} apply={() => apply(value.steps)} />
+      </>
+    );
   return (
     <p class="quiet" role="status">
       Preparing the preview…

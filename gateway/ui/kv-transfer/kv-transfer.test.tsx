@@ -108,6 +108,18 @@ describe('planning an import', () => {
   });
 });
 
+test('the preview names a lock that it would write under', async () => {
+  const page = await showPage(<KvImport back="" />);
+  Object.defineProperty(page.find('#file'), 'files', {
+    value: [new File(['[{"key":"leader","value":""}]'], 'f')],
+  });
+  await page.change('#file');
+  const KV = { Key: 'leader', Value: btoa('A'), Flags: 0, ModifyIndex: 7, Session: 's' };
+  page.nextResponse = responseOf({ Results: [{ KV }] });
+  await page.submit();
+  await expect.poll(page.text).toMatch(/Sessions hold .* leader .*Apply 1 change/);
+});
+
 test("the preview is read again when the token's permissions change", async () => {
   const page = await showPage(<KvImport back="" />);
   Object.defineProperty(page.find('#file'), 'files', {

@@ -8,6 +8,7 @@ import type { KvEntry } from '../../../shared/model/kv.ts';
 import { ApiError, type CallApi } from '../api.ts';
 import { byteSize } from '../format.ts';
 import { keyPath, keyProblem } from '../kv/kv-key.ts';
+import { transactKey } from '../kv/kv-transactions.ts';
 import { bytesFromBase64, formFromBytes } from '../kv/kv-value.ts';
 import { exactFlagsOf, type ImportedKey, type ImportedKeys } from './entries.ts';
 
@@ -17,7 +18,12 @@ const BATCH_SIZE = 64;
 const DEFAULT_MAX_BYTES = 512 * 1024;
 const SHOWN_CHARACTERS = 60;
 
-type StoredKey = Pick<KvEntry, 'Flags' | 'Key' | 'ModifyIndex' | 'Value'>;
+type StoredKey = Pick<KvEntry, 'Flags' | 'Key' | 'ModifyIndex' | 'Session' | 'Value'>;
+
+export interface ImportPlan extends Plan<ServiceStep> {
+  /** The keys that it changes although a session holds them. */
+  readonly locked: readonly string[];
+}
 
 /** Writes nothing. @throws ApiError if the stored keys cannot be read */
 export async function planImport(
@@ -25,10 +31,11 @@ export async function planImport(
   dc: string,
   { keys, problems }: ImportedKeys,
   signal?: AbortSignal,
-): Promise<Plan<ServiceStep>> {
-  if (problems.length > 0) return { steps: [], unchanged: 0, problems };
+): Promise<ImportPlan> {
+  if (problems.length > 0) return { steps: [], unchanged: 0, problems, locked: [] };
   const steps: ServiceStep[] = [];
   const hidden: string[] = [];
+  const held = new Set<string>();
   for (let at = 0; at < keys.length; at += BATCH_SIZE) {
     signal?.throwIfAborted();
     const batch = keys.slice(at, at + BATCH_SIZE);
@@ -36,11 +43,13 @@ export async function planImport(
     const stored = new Map(entries.map((entry) => [entry.Key, entry]));
     for (const wanted of batch) {
       const before = stored.get(wanted.key);
+      if (before?.Session) held.add(wanted.key);
       if (before === undefined) hidden.push(`The token cannot read ${JSON.stringify(wanted.key)}.`);
       else steps.push(...stepsOf(call, dc, wanted, before));
     }
   }
-  return { steps, unchanged: keys.length - steps.length, problems: hidden };
+  const locked = steps.flatMap(({ name }) => (held.has(name) ? name : []));
+  return { steps, unchanged: keys.length - steps.length, problems: hidden, locked };
 }
 
 /** A key that does not exist has index 0. A key that the token cannot read is absent. */
@@ -80,16 +89,11 @@ function stepsOf(
     !isReachable && 'only transactions can address this name',
   ].filter((detail) => detail !== false);
   const write = async () => {
-    const cas = before.ModifyIndex;
-    const operation = `[{"KV":{"Verb":"cas","Key":${JSON.stringify(key)},"Value":"${value}","Flags":${flags},"Index":${cas}}}]`;
+    const query = { dc, cas: before.ModifyIndex, flags };
+    const request = { method: 'PUT', path: `/v1/kv/${keyPath(key)}`, query, body } as const;
     // A transaction limits the size of a value more tightly, so it is used only where it is needed.
-    const { text } = await call(
-      isReachable
-        ? { method: 'PUT', path: `/v1/kv/${keyPath(key)}`, query: { dc, cas, flags }, body }
-        : { method: 'PUT', path: '/v1/txn', query: { dc }, body: new TextEncoder().encode(operation) },
-    );
-    if (isReachable && text.trim() !== 'true')
-      throw new ApiError(409, 'the key was modified after the preview');
+    const { text } = await (isReachable ? call(request) : transactKey(call, request));
+    if (text.trim() !== 'true') throw new ApiError(409, 'the key was modified after the preview');
   };
   return [{ action: isNew ? 'add' : 'change', name: key, details, write }];
 }

@@ -39,16 +39,21 @@ export const keyDraft = (key: string): string => `key ${key}`;
 
 const NO_ENTRY: KvEntry = { key: '', value: '', modifyIndex: 0, createIndex: 0, lockIndex: 0, session: '' };
 
-/** Represents a stored value in the first format that is lossless for it. */
 export function storedOf(entry: KvEntry, bytes: Uint8Array, flags: string): Stored {
+  return { entry, bytes, draft: draftOf(bytes, flags) };
+}
+
+/** Represents a value in the first format that is lossless for it. */
+export function draftOf(bytes: Uint8Array, flags: string): Draft {
   const inForm = (form: ValueFormat): Draft | undefined => {
     const text = formFromBytes(form, bytes);
     return text === undefined ? undefined : { form, text, flags };
   };
-  const draft = inForm('json') ??
+  return (
+    inForm('json') ??
     inForm('text') ??
-    inForm('crlf') ?? { form: 'base64', text: base64FromBytes(bytes), flags };
-  return { entry, bytes, draft };
+    inForm('crlf') ?? { form: 'base64', text: base64FromBytes(bytes), flags }
+  );
 }
 
 /** The state of a key that does not exist. */

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { CodeField } from '../components/code-field.tsx';
 import { Scroll } from '../components/scroll.tsx';
 import { byteSize } from '../format.ts';
-import { checkDraft, convertDraft, type Draft } from './kv-editing.ts';
+import { checkDraft, convertDraft, type Draft, draftOf } from './kv-editing.ts';
 import { hexDump, jsonProblem, type ValueFormat } from './kv-value.ts';
 
 const DUMP_BYTES = 4096;
@@ -43,7 +43,19 @@ export function KvForm({
 }: KvFormProps) {
   const checked = checkDraft(draft);
   const forms = (['json', 'text', 'crlf', 'base64'] as const).filter((form) => convertDraft(draft, form));
-  const [hasPastedCrlf, setPastedCrlf] = useState(false);
+  /** The format that has altered pasted text. */
+  const [alteredBy, setAlteredBy] = useState<ValueFormat>();
+  const onPaste = (event: ClipboardEvent) => {
+    const pasted = event.clipboardData?.getData('text') ?? '';
+    if (isReadOnly || pasted === '' || draft.form === 'base64') return;
+    const { selectionEnd, selectionStart } = event.target as HTMLTextAreaElement;
+    const isWhole = selectionEnd - selectionStart === draft.text.length;
+    if (isKept(pasted, draft.form) && !(isWhole && draft.form === 'json')) return;
+    setAlteredBy(isWhole ? undefined : draft.form);
+    if (!isWhole) return;
+    event.preventDefault();
+    change(draftOf(new TextEncoder().encode(pasted), draft.flags));
+  };
   const problem =
     isJson && (draft.form === 'text' || draft.form === 'crlf') ? jsonProblem(draft.text) : undefined;
   return (
@@ -61,12 +73,7 @@ export function KvForm({
     >
       {above}
       {draft.form === 'base64' && 'bytes' in checked && <Bytes bytes={checked.bytes} />}
-      <div
-        class="field"
-        onPaste={({ clipboardData }) =>
-          clipboardData?.getData('text').includes('\r\n') && setPastedCrlf(true)
-        }
-      >
+      <div class="field" onPaste={onPaste}>
         <label class="unseen" for="value">
           Value
         </label>
@@ -115,9 +122,10 @@ export function KvForm({
           />
         </label>
       </div>
-      {hasPastedCrlf && draft.form === 'text' && (
+      {alteredBy === draft.form && (
         <p class="note warning" role="status">
-          The pasted text had Windows line endings. To store those, choose “{FORMS.crlf}”.
+          The pasted text takes the format of the rest, “{FORMS[draft.form]}”. To store text as it is, paste
+          it over the whole value.
         </p>
       )}
       {'problem' in checked && (
@@ -130,12 +138,19 @@ export function KvForm({
   );
 }
 
+/** Whether the format stores pasted text as it is. A text area turns every line ending into LF. */
+function isKept(pasted: string, form: ValueFormat): boolean {
+  if (form === 'json') return !/\s/.test(pasted);
+  return !(form === 'crlf' ? /\r(?!\n)|(?<!\r)\n/ : /\r/).test(pasted);
+}
+
 /** A hex dump of a binary value. */
 function Bytes({ bytes }: { bytes: Uint8Array }) {
   return (
     <div>
       <p class="quiet">
-        Binary value{bytes.length > DUMP_BYTES && ' (preview truncated)'}. Edit it as base64 below.
+        The value is binary, or has mixed line endings{bytes.length > DUMP_BYTES && ' (preview truncated)'}.
+        Edit it as base64 below.
       </p>
       <Scroll label="Value in hexadecimal">
         <pre class="dump">{hexDump(bytes, DUMP_BYTES)}</pre>

@@ -15,7 +15,7 @@ import type { Live } from '../live/live.ts';
 import { stringList } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 import { KeyDifference } from './comparison.tsx';
-import { MISSING_KEY, type Stored, storedOf } from './kv-editing.ts';
+import { draftOf, MISSING_KEY, type Stored } from './kv-editing.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
 
@@ -186,7 +186,7 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
   const { draft, isSame } = useMemo(() => {
     const value = version.Value ?? '';
     return {
-      draft: storedOf(MISSING_KEY.entry, bytesFromBase64(value), String(version.Flags)).draft,
+      draft: draftOf(bytesFromBase64(value), String(version.Flags)),
       isSame: current !== MISSING_KEY && value === base64FromBytes(current.bytes),
     };
   }, [current, version]);

@@ -3,7 +3,7 @@
  * overwritten.
  */
 
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { IfAllowed, useDenial, writing } from '../acl/permissions.tsx';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { readSessions } from '../catalog/sessions.ts';
@@ -34,7 +34,7 @@ import { keyPath, kvParts, lastPart, parentFolder } from '../kv/kv-key.ts';
 import { bytesFromBase64, exactFlags, jsonProblem } from '../kv/kv-value.ts';
 import { EnableVersioning, recoveryText, useVersions, Versions } from '../kv/kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
-import { useDraft, useLive, useScope } from '../scope.ts';
+import { useDraft, useLive, useRefreshOnChange, useScope } from '../scope.ts';
 
 /** Larger values are not loaded into the editor. */
 const MAX_BYTES = 2 * 1024 * 1024;
@@ -260,15 +260,6 @@ function About({ name, stored: { entry } }: { name: string; stored: Stored }) {
       : [['Locked by', <Holder key="holder" session={entry.session} />] as const]),
   ];
   return <Facts class="meta" facts={facts} />;
-}
-
-/** The watches beside the key's own may be polled, and would lag behind it. */
-function useRefreshOnChange(modifyIndex: number | undefined, refresh: () => void): void {
-  const seen = useRef(modifyIndex);
-  useEffect(() => {
-    if (seen.current !== undefined && seen.current !== modifyIndex) refresh();
-    seen.current = modifyIndex;
-  }, [modifyIndex, refresh]);
 }
 
 /** Shows the name and node of the session that holds the lock. */

@@ -180,6 +180,46 @@ describe('keys', () => {
     expect(sent(page)).toBe('p\nq');
   });
 
+  const MINIFIED = JSON.stringify({ a: 'x'.repeat(70) });
+  async function pasting(stored: string, pasted: string, from = 0) {
+    const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
+    await page.respond('/v1/kv/a/b', entry(btoa(stored), 7));
+    const field = page.find('#value');
+    field.setSelectionRange(from, field.value.length);
+    const event = new field.ownerDocument.defaultView.Event('paste', { bubbles: true, cancelable: true });
+    const isDefault = field.dispatchEvent(Object.assign(event, { clipboardData: { getData: () => pasted } }));
+    if (isDefault) await page.type('#value', field.value.slice(0, from) + pasted.replace(/\r\n?/g, '\n'));
+    else await page.respond('/v1/kv/a/b', entry(btoa(stored), 7));
+    return page;
+  }
+
+  test.each(
+    [MINIFIED, 'a\nb', 'a\r\nb'].flatMap((stored) =>
+      ['{\r\n  "x": 1\r\n}\r\n', '{\n  "x": 1\n}', 'x\ry', 'x\r\ny\n', 'plain'].map((pasted) => [
+        pasted,
+        stored,
+      ]),
+    ),
+  )('%j is stored as pasted over %j', async (pasted, stored) => {
+    const page = await pasting(stored, pasted);
+    await page.submit();
+    expect(sent(page)).toBe(pasted);
+  });
+
+  test.each([
+    ['a\r\nb', 'x\ny', 'Text with CRLF'],
+    ['a\nb', 'x\ry', 'Text'],
+    [MINIFIED, ' "b": 1 }', 'Minified JSON'],
+  ])('text that is pasted into %j is said to take its format', async (stored, pasted, format) => {
+    expect((await pasting(stored, pasted, 1)).text()).toContain(`takes the format of the rest, “${format}”`);
+  });
+
+  test("a folder's recent changes follow its listing", async () => {
+    const page = await showPage(<KeyValue parts={['a', '']} />);
+    for (const index of [5, 6]) await page.respond('/v1/kv/a/', ['a/b'], { index });
+    expect(page.journal).toContain('refresh /v1/history');
+  });
+
   test('minified JSON that has become invalid can be switched to text', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
     await page.respond('/v1/kv/a/b', entry(btoa(JSON.stringify({ a: 'x'.repeat(70) })), 7));
@@ -383,6 +423,9 @@ describe('keys', () => {
     await page.submit();
     expect(page.calls[0]).toMatchObject({ path: '/v1/kv/a/x', query: { cas: 0, flags: '0' } });
     expect(page.text()).toContain('The key already exists');
+    await page.type('#name', 'y');
+    expect(page.text()).not.toContain('The key already exists');
+    await page.type('#name', 'x');
     page.nextResponse = responseOf(true);
     await page.submit();
     expect(page.journal).toEqual(['Created a/x', 'go /ui/dc1/kv/a/x/edit']);

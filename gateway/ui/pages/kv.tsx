@@ -27,6 +27,7 @@ import {
 import { DeletedKeys, recoveryText, useVersions } from '../kv/kv-versions.tsx';
 import { KvExport } from '../kv-transfer/export.tsx';
 import { KvImport } from '../kv-transfer/import.tsx';
+import type { Live } from '../live/live.ts';
 import { stringList } from '../model.ts';
 import { draftId, type PageProps, useDraft, useLive, useScope } from '../scope.ts';
 import { Key, readStored } from './key.tsx';
@@ -35,6 +36,10 @@ import { NewKey } from './new-key.tsx';
 export function KeyValue({ parts }: PageProps) {
   const place = parseKvLocation(parts);
   const folder = place.kind === 'key' ? parentFolder(place.key) : place.folder;
+  const query = { dc: useScope().dc, keys: true, separator: '/' };
+  const listing = useLive({ path: `/v1/kv/${keyPath(folder)}`, query, isMain: true }, (response) =>
+    readListing(response, folder),
+  );
   return (
     <>
       <Crumbs
@@ -43,7 +48,7 @@ export function KeyValue({ parts }: PageProps) {
       />
       <div class={`panes ${place.kind}`}>
         <div class="pane">
-          {place.kind === 'folder' && <Folder folder={folder} />}
+          {place.kind === 'folder' && <Folder folder={folder} index={listing.value?.index} />}
           {place.kind === 'key' && <Key key={place.key} name={place.key} />}
           {place.kind === 'new' && <NewKey folder={folder} />}
         </div>
@@ -51,6 +56,7 @@ export function KeyValue({ parts }: PageProps) {
           <Listing
             key={folder}
             folder={folder}
+            listing={listing}
             open={place.kind === 'key' ? place.key : ''}
             isAlone={place.kind === 'folder'}
           />
@@ -61,7 +67,7 @@ export function KeyValue({ parts }: PageProps) {
 }
 
 /** A query parameter selects the export, the import and the folder's own value, because any path could be a key. */
-function Folder({ folder }: { folder: string }) {
+function Folder({ folder, index }: { folder: string; index: number | undefined }) {
   const { href, query } = useScope();
   const url = href('kv', ...kvParts({ kind: 'folder', folder }));
   if (query.has('export')) return <KvExport folder={folder} back={url} />;
@@ -72,7 +78,7 @@ function Folder({ folder }: { folder: string }) {
       <FolderHead folder={folder} url={url} />
       <DeletedKeys folder={folder} />
       <div class="aside">
-        <LastChanges of={folder === '' ? { kind: 'key' } : { key: folder }} />
+        <LastChanges of={folder === '' ? { kind: 'key' } : { key: folder }} index={index} />
       </div>
     </>
   );
@@ -174,18 +180,16 @@ function OwnValue({ folder }: { folder: string }) {
 
 interface ListingProps {
   readonly folder: string;
+  readonly listing: Live<ReturnType<typeof readListing>>;
   /** The key open in the other pane, or ''. */
   readonly open: string;
   /** Whether the other pane shows neither a key nor the creation form. */
   readonly isAlone: boolean;
 }
 
-function Listing({ folder, open, isAlone }: ListingProps) {
-  const { dc, href, origin } = useScope();
+function Listing({ folder, listing, open, isAlone }: ListingProps) {
+  const { href, origin } = useScope();
   const path = `/v1/kv/${keyPath(folder)}`;
-  const listing = useLive({ path, query: { dc, keys: true, separator: '/' }, isMain: true }, (response) =>
-    readListing(response, folder),
-  );
   const newKey = (
     <IfAllowed to={writingAny('key')}>
       <a class="button" href={href('kv', ...kvParts({ kind: 'new', folder }))}>
@@ -225,10 +229,10 @@ function Listing({ folder, open, isAlone }: ListingProps) {
   );
 }
 
-function readListing(response: ApiResponse, folder: string): { keys: string[]; hasOwnKey: boolean } {
+function readListing(response: ApiResponse, folder: string) {
   const all = stringList(parseJson(response));
   const { folders, keys } = splitListing(all, folder);
-  return { keys: [...folders, ...keys], hasOwnKey: all.includes(folder) };
+  return { keys: [...folders, ...keys], hasOwnKey: all.includes(folder), index: response.index };
 }
 
 /** A virtualized key list: only rows near the viewport are rendered. */

@@ -63,7 +63,7 @@ export function NewKey({ folder }: { folder: string }) {
     <>
       <PageHead title="New key" />
       <WriteFailure error={failure} />
-      {taken !== '' && (
+      {taken === hrefOfKey && (
         <Note status="warning" title="The key already exists">
           Nothing was changed. <a href={taken}>Open it</a>
         </Note>

@@ -1,4 +1,7 @@
 import { expect, test } from 'vitest';
+import { eventually } from '../../../shared/testing/eventually.ts';
+import { PermissionsContext } from '../acl/permissions.tsx';
+import { AbsenceError } from '../api.ts';
 import { ServiceCauses } from '../incidents/service-causes.tsx';
 import { showPage } from '../testing/show-page.tsx';
 import { Timeline } from './timeline.tsx';
@@ -11,6 +14,16 @@ const failed = {
 };
 const changed = { Index: 8, Time, Kind: 'key', Action: 'changed', Key: 'config/web/db', By: 'Deployer' };
 const other = { Index: 7, Time, Kind: 'key', Action: 'changed', Key: 'jobs/7', Count: 3 };
+
+/** Types into the filter, and responds to the search that follows. */
+async function search(page, filter, Entries, Next?) {
+  await page.type('[type=search]', filter);
+  await eventually(() => {
+    page.clock.advance(100);
+    return page.watched(SEARCH)[0].text === filter;
+  });
+  await page.respond(SEARCH, { Entries, Next });
+}
 
 test('the timeline lists changes and links to their subjects', async () => {
   const page = await showPage(<Timeline parts={[]} />);
@@ -25,8 +38,6 @@ test('the timeline lists changes and links to their subjects', async () => {
     expect.stringMatching(/^\/ui\/dc1\/timeline\/undo\?.*key=config%2Fweb%2Fdb/),
     '/ui/dc1/nodes/n1',
   ]);
-  await page.type('[type=search]', 'by:deploy');
-  expect(page.text()).toContain('1 of 3 changes');
 });
 
 test('the timeline sends kind and name filters to the server until they are removed', async () => {
@@ -36,7 +47,7 @@ test('the timeline sends kind and name filters to the server until they are remo
   await page.press('Health');
   expect(page.watched(SEARCH)).toEqual([{ dc: 'dc1', service: 'web', kind: 'health', limit: 1000 }]);
   await page.respond(SEARCH, { Entries: [] });
-  expect(page.text()).toContain('No changes');
+  expect(page.text()).toContain('Nothing matches');
 });
 
 const removed = {
@@ -50,13 +61,16 @@ const removed = {
   Via: '10.0.0.2',
 };
 
-test('the timeline finds an instance by its address, and names the caller', async () => {
-  const page = await showPage(<Timeline parts={[]} />);
-  await page.respond(SEARCH, { Entries: [removed, other] });
-  for (const filter of ['fd00::5', '[fd00::5]:9100', 'web-1', 'by:10.0.0.9']) {
-    await page.type('[type=search]', filter);
-    expect(page.text()).toMatch(/1 of 2 changes .*deregistered on n1 \(fd00::5\) from 10.0.0.9 via 10.0.0.2/);
-  }
+test('the timeline names the caller where it knows no author, and says why authors are hidden', async () => {
+  const denied = { isAllowed: () => false, check() {}, clock: { setTimer() {} } };
+  const page = await showPage(
+    <PermissionsContext.Provider value={denied}>
+      <Timeline parts={[]} />
+    </PermissionsContext.Provider>,
+  );
+  await page.respond(SEARCH, { Entries: [removed] });
+  expect(page.find('td:nth-child(4)').textContent).toBe('from 10.0.0.9 via 10.0.0.2');
+  expect(page.text()).toContain('the token lacks acl:read');
 });
 
 test('a filter finds a former name, shows a later restore, and offers no undo of what it hides', async () => {
@@ -64,10 +78,7 @@ test('a filter finds a former name, shows a later restore, and offers no undo of
   const restore = { Time, Kind: 'config', Action: 'changed', Key: 'snapshot', Detail: 'restored' };
   const renamed = { ...removed, Action: 'changed', FormerService: 'shop' };
   const bulk = [7, 6, 5, 4, 3].map((Index) => ({ ...removed, Index, ServiceID: `web-${Index}` }));
-  await page.respond(SEARCH, {
-    Entries: [{ ...restore, Index: 10 }, renamed, ...bulk, { ...restore, Index: 1 }],
-  });
-  await page.type('[type=search]', 'shop');
+  await search(page, 'shop', [{ ...restore, Index: 10 }, renamed, ...bulk, { ...restore, Index: 1 }]);
   expect(page.text().match(/restored|shop → web|Undo 5/g)).toEqual(['restored', 'shop → web']);
 });
 
@@ -76,13 +87,22 @@ test('the timeline says that it is cut off, and searches the rest on the servers
   await page.respond(SEARCH, { Entries: [], Next: '7-3-0' });
   expect(page.text()).toContain('The list is cut off');
   expect(page.links()).toEqual(['/ui/dc1/timeline?', '/ui/dc1/timeline?cursor=7-3-0&newer=20-1-0&newer=']);
-  await page.type('[type=search]', 'fd00::5');
-  expect(page.text()).toContain('Only the loaded changes were searched');
-  await page.press('All changes to instance fd00::5');
-  expect(page.watched(SEARCH)).toEqual([{ dc: 'dc1', q: 'fd00::5', limit: 1000 }]);
-  await page.respond(SEARCH, { Entries: [removed] });
-  expect(page.text()).toContain('1 change ');
-  expect(page.text()).not.toContain('cut off');
+  for (const text of ['fd00::5', 'deregistered']) {
+    await search(page, text, [removed]);
+    expect(page.watched(SEARCH)).toEqual([{ dc: 'dc1', text, limit: 1000 }]);
+    expect(page.text()).toContain('web-1 deregistered');
+    expect(page.text()).not.toContain('cut off');
+  }
+});
+
+test('with servers of an earlier release, the timeline says how far it has searched', async () => {
+  const page = await showPage(<Timeline parts={[]} />, 'filter=deregistered');
+  await page.fail(SEARCH, new AbsenceError('this needs a later release', 500));
+  expect(page.watched(SEARCH)).toEqual([{ dc: 'dc1', limit: 1000 }]);
+  await page.respond(SEARCH, { Entries: [other], Next: '7-3-0' });
+  expect(page.text()).toMatch(/Older changes .*Only this page was searched/);
+  await page.respond(SEARCH, { Entries: [removed, other] });
+  expect(page.text()).toMatch(/web-1 deregistered (?!.*jobs)/);
 });
 
 test('a failing service shows related changes that preceded the failure', async () => {

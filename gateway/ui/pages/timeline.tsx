@@ -1,10 +1,14 @@
 /** The timeline of recent changes and their authors. The query is stored in the URL. */
 
-import { hostIn, isMoveEntry, isRestoreEntry } from '../../../shared/health/history-description.ts';
+import { useEffect, useState } from 'preact/hooks';
+import { isMoveEntry, isRestoreEntry } from '../../../shared/health/history-description.ts';
+import { historyFilter } from '../../../shared/health/history-filter.ts';
 import type { HistoryEntry, HistoryKind, HistoryPage } from '../../../shared/model/history.ts';
+import { useIsAllowed } from '../acl/permissions.tsx';
 import { AbsenceError, parseJson } from '../api.ts';
-import { FilteredList } from '../components/filtered-list.tsx';
+import { FilterField } from '../components/filtered-list.tsx';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
+import { useUndoStatus } from '../components/undo-offer.ts';
 import { withLocalTimes } from '../format.ts';
 import { Changes } from '../history/changes.tsx';
 import { type ChangeRow, groupBulkWrites, HISTORY_LIMIT } from '../history/history.ts';
@@ -12,10 +16,12 @@ import { type PageProps, useLive, useScope } from '../scope.ts';
 import { BulkDeletions, UndoLink } from '../undo/link.tsx';
 import { UndoPage } from '../undo/page.tsx';
 
-/** Filters that the servers apply to the whole history. */
+/** The filters that links set. */
 const SERVER_FILTERS = ['q', 'service', 'node', 'key', 'since', 'until'] as const;
 /** A cursor is valid only with the filters that gave it. */
-const FIRST_PAGE = { cursor: '', newer: '' };
+const FIRST_PAGE = { cursor: '', newer: '' } as const;
+const FILTERS = [...SERVER_FILTERS, 'kind', 'cursor'];
+const TYPING_PAUSE_MS = 250;
 
 const UNDO_COLUMN = {
   title: 'Values',
@@ -30,27 +36,40 @@ export function Timeline({ parts }: PageProps) {
 
 function History() {
   const { clock, dc, narrow, query } = useScope();
-  const filters = [...SERVER_FILTERS, 'kind', 'cursor'].flatMap((name) => {
-    const value = query.get(name);
-    return value ? [[name, value] as const] : [];
-  });
-  const search = { dc, limit: HISTORY_LIMIT, ...Object.fromEntries(filters) };
+  const text = useAfterTyping((query.get('filter') ?? '').trim());
+  // Servers of 0.11.0 refuse `text`, and its agents ignore it. Either way, each page is then filtered here.
+  const [isRefused, setRefused] = useState(false);
+  const filters = Object.fromEntries(FILTERS.map((name) => [name, query.get(name) || undefined]));
   const page = useLive(
-    { path: '/v1/history/search', query: search },
+    {
+      path: '/v1/history/search',
+      query: { dc, limit: HISTORY_LIMIT, ...filters, text: (!isRefused && text) || undefined },
+    },
     (response) => parseJson(response) as HistoryPage,
   );
-  const kind = query.get('kind') || undefined;
+  const isAbsent = page.error instanceof AbsenceError;
+  if (isAbsent && text !== '' && !isRefused) setRefused(true);
   return (
     <>
       <PageHead title="Timeline" />
-      {!(page.error instanceof AbsenceError) && (
+      {!isAbsent && (
         <search class="controls">
-          <Kinds kind={kind} />
+          <Kinds kind={filters.kind} />
+          <FilterField
+            noun="changes"
+            fields={['ID', 'address', 'key', 'action', 'author']}
+            resets={FIRST_PAGE}
+          />
           {SERVER_FILTERS.map((name) => {
             const value = query.get(name);
             return (
               value && (
-                <button key={name} type="button" onClick={() => narrow({ ...FIRST_PAGE, [name]: '' })}>
+                <button
+                  key={name}
+                  class="filter"
+                  type="button"
+                  onClick={() => narrow({ ...FIRST_PAGE, [name]: '' })}
+                >
                   {name === 'q' ? 'instance' : name}{' '}
                   {name === 'since' || name === 'until' ? withLocalTimes(value, clock.nowMs()) : value}{' '}
                   <span aria-hidden="true">✕</span>
@@ -61,56 +80,70 @@ function History() {
           })}
         </search>
       )}
-      <Loaded live={page}>
-        {({ Entries: entries, Next }) =>
-          entries.length === 0 && Next === undefined && !query.get('cursor') ? (
-            <EmptyState title="No changes">
-              The retained history has no matching changes that the token can read.
-            </EmptyState>
-          ) : (
-            <>
-              <More next={Next} />
-              {/* An undo cannot select by ID or address. */}
-              {!query.get('q') && !query.get('filter') && <BulkDeletions entries={entries} />}
-              <FilteredList
-                items={entries}
-                search={(entry) => searched(entry, nameIn(query))}
-                noun={['change', 'changes']}
-                emptyTitle={
-                  Next === undefined && !query.get('cursor')
-                    ? undefined
-                    : 'Only the loaded changes were searched, and none matches'
-                }
-              >
-                {(found) => (
-                  <Changes
-                    caption="Changes"
-                    moreColumns={[UNDO_COLUMN]}
-                    // A combined row links to its kind, which lists each move.
-                    items={
-                      kind
-                        ? withLaterRestores(found, entries)
-                        : groupBulkWrites(
-                            withLaterRestores(found, entries),
-                            Next === undefined ? undefined : entries.at(-1),
-                            isMoveEntry,
-                          )
-                    }
-                  />
-                )}
-              </FilteredList>
-            </>
-          )
-        }
-      </Loaded>
+      <Loaded live={page}>{(found) => <Results page={found} text={text} />}</Loaded>
     </>
   );
 }
 
-/** Controls that query beyond the loaded changes, which are all that the text filter searches. */
-function More({ next }: { next: string | undefined }) {
-  const { href, narrow, query } = useScope();
-  const name = nameIn(query);
+/** Each search reads the whole history, so none starts in the middle of a word. */
+function useAfterTyping(text: string): string {
+  const { clock } = useScope();
+  const [settled, settle] = useState(text);
+  useEffect(() => {
+    const timer = clock.setTimer(TYPING_PAUSE_MS, () => settle(text));
+    return () => timer.cancel();
+  }, [clock, text]);
+  return settled;
+}
+
+function Results({ page: { Entries: all, Next }, text }: { page: HistoryPage; text: string }) {
+  const { query } = useScope();
+  const hasUndo = useUndoStatus().value?.WindowMs !== 0;
+  const hidesAuthors = useIsAllowed({ Resource: 'acl', Access: 'read', Segment: '' }) === false;
+  const entries = text === '' ? all : withLaterRestores(all.filter(historyFilter(text)), all);
+  return (
+    <>
+      <Pages next={Next} />
+      {/* An undo cannot select by ID, address or text. */}
+      {hasUndo && !query.get('q') && text === '' && <BulkDeletions entries={entries} />}
+      {hidesAuthors && <p class="quiet">Authors may be hidden, because the token lacks acl:read.</p>}
+      {entries.length === 0 ? (
+        <NoChanges isWholeHistory={Next === undefined && !query.get('cursor')} />
+      ) : (
+        <Changes
+          caption="Changes"
+          moreColumns={hasUndo ? [UNDO_COLUMN] : []}
+          // A combined row links to its kind, which lists each move.
+          items={
+            query.get('kind')
+              ? entries
+              : groupBulkWrites(entries, Next === undefined ? undefined : all.at(-1), isMoveEntry)
+          }
+        />
+      )}
+    </>
+  );
+}
+
+function NoChanges({ isWholeHistory }: { isWholeHistory: boolean }) {
+  const { narrow, query } = useScope();
+  const names = [...FILTERS, 'filter', 'newer'];
+  if (!names.some((name) => query.get(name)) && isWholeHistory)
+    return <EmptyState title="No changes">The retained history has none that the token can read.</EmptyState>;
+  return (
+    <EmptyState
+      title={isWholeHistory ? 'Nothing matches' : 'Only this page was searched, and nothing matches'}
+    >
+      {isWholeHistory && 'Among the retained changes that the token can read, none passes all filters. '}
+      <button type="button" onClick={() => narrow(Object.fromEntries(names.map((name) => [name, ''])))}>
+        Clear the filters
+      </button>
+    </EmptyState>
+  );
+}
+
+function Pages({ next }: { next: string | undefined }) {
+  const { href, query } = useScope();
   // `newer` holds the cursor of each page before this one.
   const newer = query.get('cursor') ? query.getAll('newer') : [];
   if (next === undefined && newer.length === 0) return null;
@@ -124,28 +157,11 @@ function More({ next }: { next: string | undefined }) {
       </a>
     );
   };
-  const subjects = [
-    ['q', 'instance', name],
-    ['service', 'service', name],
-    ['node', 'node', name],
-    ['key', 'key', name],
-    ['key', 'folder', `${name}/`],
-  ] as const;
   return (
     <div class="controls">
       {next !== undefined && <span class="quiet">The list is cut off.</span>}
       {newer.length > 0 && link('Newer changes', newer)}
       {next && link('Older changes', [next, query.get('cursor') ?? '', ...newer])}
-      {name !== '' &&
-        subjects.slice(0, name.endsWith('/') ? -1 : undefined).map(([parameter, noun, value]) => (
-          <button
-            key={noun}
-            type="button"
-            onClick={() => narrow({ ...FIRST_PAGE, [parameter]: value, filter: '' })}
-          >
-            All changes to {noun} {value}
-          </button>
-        ))}
     </div>
   );
 }
@@ -155,38 +171,6 @@ function withLaterRestores(found: readonly HistoryEntry[], all: readonly History
   const matches = new Set(found);
   const oldest = found.at(-1)?.Index ?? Number.POSITIVE_INFINITY;
   return all.filter((entry) => matches.has(entry) || (isRestoreEntry(entry) && entry.Index > oldest));
-}
-
-function nameIn(query: URLSearchParams): string {
-  return (query.get('filter') ?? '').trim().replace(/^(?:service|address|node|key|by|detail):/i, '');
-}
-
-/** @param wanted a recursive deletion also matches the name of a key that it covers */
-function searched(
-  { By = '', Detail = '', Key = '', Node = '', Service = '', ...entry }: HistoryEntry,
-  wanted: string,
-) {
-  const {
-    Action,
-    Address = '',
-    Caller = '',
-    FormerAddress = '',
-    FromAddress = '',
-    Kind,
-    ServiceID = '',
-    To = '',
-  } = entry;
-  const isCovered = Kind === 'key' && Action === 'deleted' && Detail !== '' && wanted.startsWith(Key);
-  return {
-    service: [Service, ServiceID, entry.FormerService ?? ''],
-    address: [Address, FormerAddress, FromAddress].map((each) =>
-      each !== '' && each === hostIn(wanted) ? wanted : each,
-    ),
-    node: [Node],
-    key: [isCovered ? wanted : Key],
-    by: [By, Caller],
-    detail: [Detail, To],
-  };
 }
 
 const LABELS: Readonly<Record<HistoryKind, string>> = {

@@ -61,7 +61,8 @@ export function usePlace(root: string): Place {
       const target = linkTarget(event, root);
       if (target === undefined) return;
       event.preventDefault();
-      navigate(target);
+      // The first click of a double click may have moved this link under the pointer.
+      if (event.detail <= 1) navigate(target);
     };
     document.addEventListener('click', onClick);
     addEventListener('popstate', onNavigate);

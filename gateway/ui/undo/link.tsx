@@ -11,13 +11,13 @@ export function UndoLink(entry: ChangeRow) {
   const { href } = useScope();
   const selectors = entry.Action !== 'created' && entry.bulk === undefined && selectorsOf(entry);
   if (!selectors) return null;
-  const { FirstTime, Index, Time } = entry;
+  const { Accessor, FirstTime, Index, Time } = entry;
   const range = {
     since: FirstTime ?? Time,
     'min-index': `${Index}`,
     'max-index': `${Index}`,
     // The history merges the changes of one minute. The page starts with the last of them.
-    ...(FirstTime && { merged: `${Index}` }),
+    ...(FirstTime && { merged: `${Index}`, until: Time, author: Accessor ?? '' }),
   };
   return (
     <a
@@ -35,7 +35,10 @@ const MAX_BULK_DELETIONS = 3;
 export function BulkDeletions({ entries }: { entries: readonly HistoryEntry[] }) {
   const { clock, href, query } = useScope();
   const rows = groupBulkWrites(
-    entries.filter(({ Action, Kind }) => Action === 'deleted' && (Kind === 'service' || Kind === 'key')),
+    entries.filter(
+      ({ Action, Kind, Session }) =>
+        Action === 'deleted' && (Kind === 'service' || (Kind === 'key' && !Session)),
+    ),
   ).filter(({ bulk }) => bulk !== undefined);
   if (rows.length === 0) return null;
   return (
@@ -76,6 +79,8 @@ function commonFolder(entries: readonly HistoryEntry[]): string {
 function selectorsOf(entry: HistoryEntry): Record<string, string> | false {
   const { Action, Detail = '', FirstTime, Key = '', Kind, ServiceID = '' } = entry;
   if (Kind === 'service') return (!isMoveEntry(entry) || Detail !== '') && { kind: Kind, id: ServiceID };
+  // Undo does not restore locked keys.
+  if (Kind === 'key' && Action === 'deleted' && entry.Session) return false;
   // Only a recursive deletion has a detail. Its prefix need not end in a slash.
   if (Kind === 'key' && Action === 'deleted' && Detail !== '')
     return { kind: Kind, key: Key.slice(0, Key.lastIndexOf('/') + 1), prefix: Key, action: Action };

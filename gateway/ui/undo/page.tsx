@@ -1,9 +1,13 @@
 /** Shows the values before and after the changes that the URL selects, and undoes them. */
 
+import type { Send } from '../../../shared/apply/registry.ts';
+import { describeCaller } from '../../../shared/health/history-description.ts';
 import { absenceOf } from '../../../shared/model/api/support.ts';
+import type { HistoryEntry } from '../../../shared/model/history.ts';
 import {
   labelOf,
   planOf,
+  readJson,
   readUndoPlan,
   type UndoCandidate,
   type UndoPlan,
@@ -17,6 +21,7 @@ import { Messages } from '../components/messages.tsx';
 import { EmptyState, Loaded, PageHead, Unavailable } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { withLocalTimes } from '../format.ts';
+import { authorOf } from '../history/history.ts';
 import { sendWith } from '../instance-editing/registry.ts';
 import { useWriter } from '../instance-editing/writer.tsx';
 import { useRead } from '../live/use-read.ts';
@@ -118,14 +123,39 @@ async function readPlan(call: CallApi, query: URLSearchParams, isLocal: boolean)
   if (query.has('merged') && !query.has('min-index') && named.length > 0)
     return readPlan(call, withRange(query, lastIndexOf(named), lastIndexOf(named)), isLocal);
   const plan = planOf(named, selectors);
+  const others =
+    query.has('merged') && selectors['min-index'] === 1 ? await readInterleaved(send, query) : [];
   const remote = plan.steps.filter(({ Before }) => Before.Instance && !isLocal);
   const reason = 'Register it through an agent or gateway of its own datacenter.';
   return {
     ...plan,
-    warnings: isPartial ? [HIDDEN_BY_ACLS, ...warnings] : warnings,
+    warnings: [...(isPartial ? [HIDDEN_BY_ACLS] : []), ...others, ...warnings],
     steps: plan.steps.filter((step) => !remote.includes(step)),
     skipped: [...plan.skipped, ...remote.map((step) => ({ label: labelOf(step), reason }))],
   };
+}
+
+/**
+ * Describes the changes of others between those of a merged row. The servers spare them only if they have another
+ * token, and the row's token is known.
+ */
+async function readInterleaved(send: Send, query: URLSearchParams): Promise<string[]> {
+  const [since, author, key] = [
+    query.get('since'),
+    query.get('author'),
+    query.get('prefix') ?? query.get('key'),
+  ];
+  const range = { kind: 'key', key, since, until: query.get('until') };
+  const rows = (await readJson<HistoryEntry[]>(send, '/v1/history', range)).filter(
+    ({ Action, FirstTime, Key }) => Key === key && FirstTime !== since && Action !== 'created',
+  );
+  const sentences = rows.map((row) => {
+    const who = authorOf(row) ? `by ${authorOf(row)}` : describeCaller(row) || 'by someone else';
+    return author && row.Accessor !== author
+      ? `A change in between, ${who}, is kept. So are this row's changes before it.`
+      : `This also undoes a change in between, ${who}.`;
+  });
+  return [...new Set(sentences)];
 }
 
 function lastIndexOf(candidates: readonly UndoCandidate[]): number {
@@ -175,7 +205,7 @@ function Preview({ plan, undo }: { plan: UndoPlan; undo: () => void }) {
   const isSkipped = (candidate: UndoCandidate) => Number(reasons.has(labelOf(candidate)));
   return (
     <section class="plan" aria-label="Plan">
-      <Messages title="The plan may be incomplete" status="warning" lines={warnings} />
+      <Messages title="Warnings" status="warning" lines={warnings} />
       {plan.candidates.length === 0 ? (
         <EmptyState title="No previous value">
           The change belongs to a lock, or its value has expired, was purged, or cannot be read with this

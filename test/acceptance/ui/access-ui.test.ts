@@ -1,15 +1,13 @@
-/**
- * Visits, the Access pages and a second datacenter in Chromium, with default-deny ACLs.
- * `UI_SCREENSHOTS` names a directory for pictures of the screens, in dark mode and at phone width.
- */
+/** Visits, the Access pages and a second datacenter in Chromium, with default-deny ACLs. */
 
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { type Browser, type BrowserPage, startBrowser, violations } from '../../e2e/browser.ts';
+import { inspectScreen } from '../../e2e/appearance.ts';
+import { type Browser, type BrowserPage, startBrowser } from '../../e2e/browser.ts';
 import { methodFor, OidcCluster } from '../oidc-cluster.ts';
 import { ADA, startProvider, type TestProvider } from '../oidc-provider.ts';
 
@@ -134,26 +132,7 @@ async function renewAs(account: string) {
   return expired;
 }
 
-/** Checks the screen's accessibility and that it fits a phone. */
-async function inspect(name: string) {
-  const folder = process.env.UI_SCREENSHOTS;
-  const features = [{ name: 'prefers-color-scheme', value: 'dark' }];
-  await page.send('Emulation.setEmulatedMedia', { features });
-  for (const width of [390, 1240]) {
-    await page.send('Emulation.setDeviceMetricsOverride', {
-      width,
-      height: 844,
-      deviceScaleFactor: 1,
-      mobile: false,
-    });
-    expect.soft(await page.evaluate('document.documentElement.scrollWidth'), name).toBeLessThanOrEqual(width);
-    if (folder === undefined) continue;
-    mkdirSync(folder, { recursive: true });
-    const { data } = await page.send('Page.captureScreenshot');
-    writeFileSync(join(folder, `${name}-${width}.png`), data, 'base64');
-  }
-  expect.soft(await violations(page), name).toEqual([]);
-}
+const inspect = (name: string) => inspectScreen(page, name);
 
 describe('a visit', () => {
   test('keeps its drafts hidden for the same person, and ends for another with the same name', async () => {
@@ -360,6 +339,19 @@ describe('an ACL form', () => {
     await page.evaluate('release()');
     await shows('the token was changed while you were editing');
     expect(await call(`acl/token/${created.AccessorID}`)).not.toHaveProperty('Policies');
+  });
+
+  test('leaves a merge that would drop their rule as a conflict', async () => {
+    const rule = (level) => `key_prefix "vault/" { policy = "${level}" }`;
+    const { ID, Name } = await policy('contested', rule('read'));
+    await open(`dc1/acls/policies/${ID}`);
+    await page.press('Edit');
+    await page.type('#rules', rule('write'));
+    await call(`acl/policy/${ID}`, { Name, Rules: rule('deny') });
+    await page.press('Save');
+    await shows('Rules cannot be merged');
+    await inspect('failed-merge');
+    await page.press('Cancel');
   });
 
   test('grants nothing that the keyboard only passes, and creates one token although a response is lost', async () => {

@@ -71,7 +71,7 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     await page.press('Start maintenance');
     await page.type('#reason', 'disk');
     await page.type('#for', '1d');
-    await expectUsable('all instances on client1');
+    await expectUsable('Start maintenance for client1');
     await page.press('Start');
     await expect.poll(inMaintenance).toEqual([['client1', 24]]);
     await page.press('End maintenance');
@@ -103,7 +103,7 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     }`);
     await put('text', 'one\r\nTWO\r\n');
     try {
-      await shows('had Windows line endings');
+      await shows('takes the format of the rest');
       await expectUsable('Their changes');
     } finally {
       await page.press('Take theirs');
