@@ -90,7 +90,7 @@ export function ImportPage() {
           />
           <p class="quiet" id="cells-hint">
             Columns: {COLUMNS.join(', ')}, meta.KEY. You can map other headers in the preview. A row with a
-            registered ID replaces these fields of that instance.
+            registered ID changes only the fields that have a column.
           </p>
         </div>
         <div class="field-row">

@@ -301,6 +301,24 @@ describe('the import', () => {
     expect(page.text()).toContain('Apply 0 changes');
   });
 
+  test('names a host that is registered under another ID, and does not add it', async () => {
+    const page = await show(<ImportPage />, [instanceOf({ ...WEB, ID: 'shop-a0' })]);
+    await preview(page, 'Service,IP,Port\nweb,10.0.0.1,80');
+    expect(page.text()).toMatch(/Apply 0 changes.*shop-a0|shop-a0.*Apply 0 changes/);
+  });
+
+  test('of the same sheet again keeps the tags that were mapped in the preview', async () => {
+    const SHEET = 'Service;Host;Port;Rolle\nweb;10.0.0.1;80;db';
+    const first = await show(<ImportPage />, []);
+    await preview(first, SHEET);
+    await first.change('[name=column-4]', 'tags');
+    await first.press('Apply 1 change');
+    const page = await show(<ImportPage />, [instanceOf(await first.written())]);
+    await preview(page, SHEET);
+    await page.press('Apply 1 change');
+    expect((await page.written()).Tags).toEqual(['db']);
+  });
+
   test('keeps and moves the checks of a sheet without check columns', async () => {
     const page = await show(<ImportPage />, [instanceOf(WEB)]);
     await preview(page, 'name;id;address;port\nweb;web;10.0.0.1;81');

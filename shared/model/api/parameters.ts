@@ -49,7 +49,7 @@ export const QUERY_PARAMETERS = {
     { json: 'q' },
   ),
   'history-text': text(
-    'Filters by words, each of which must be part of an entry, ignoring case. A prefix selects one field: `service:`, `id:`, `address:`, `node:`, `key:`, `action:`, `by:` or `detail:`. Needs 0.12.0 on the agent and the servers.',
+    'Filters by words, each of which must be part of an entry, ignoring case. A prefix selects one field: `service:`, `id:`, `address:`, `node:`, `key:`, `action:`, `by:` or `detail:`. Needs protocol level 11. Older agents ignore it.',
     { json: 'text' },
   ),
   cursor: text('The `Next` of the previous page, which had the same filters.'),
