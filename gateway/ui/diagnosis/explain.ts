@@ -102,23 +102,25 @@ export function explainCauses(causes: readonly Cause[], context: Context): Cause
     found.flatMap((each) => (each && isZone(each.label) ? each : [])),
     ({ label }) => label,
   );
-  if (zones.size === 0) return explained.sort(worstCauseFirst);
   const pool = [...causes.filter(isCritical), ...causesOf(noise.filter(isCritical), services, new Set())];
   const taken = new Set<LabelledInstance>();
   const ofZones = [...zones.values()].flatMap((parts) => {
     const zone = wholeZone(parts, suspects, failing, evidence);
+    const isWhole = ({ instances, separation }: Cause) =>
+      separation?.label === zone.label && instances >= zone.failing.length;
     // A region may have taken the instances of its zones.
-    if (zone.failing.some((instance) => taken.has(instance))) return [];
+    if (explained.some(isWhole) || zone.failing.some((instance) => taken.has(instance))) return [];
     for (const instance of zone.failing) taken.add(instance);
     return { ...splitOff(pool, zone, instancesOf, services)[0], name: zone.label };
   });
+  if (ofZones.length === 0) return explained.sort(worstCauseFirst);
   const rest = causes.flatMap((cause) => (isCritical(cause) ? remainder(cause, taken, instancesOf) : cause));
   return [...ofZones, ...byError(rest)].sort(worstCauseFirst);
 }
 
 /**
  * Counts a zone's failures whatever their errors: those of the services that stand out in it, or all if nothing in it
- * is healthy.
+ * is healthy. A service that also fails everywhere else has a cause of its own.
  *
  * @param parts the separations with its label
  */
@@ -126,27 +128,31 @@ function wholeZone(
   parts: readonly Separation[],
   all: readonly LabelledInstance[],
   failing: ReadonlySet<LabelledInstance>,
-  { healthyWith }: Evidence,
+  { healthy, healthyWith }: Evidence,
 ): Separation {
-  const [first] = parts as [Separation];
-  const isInside = ({ labels }: LabelledInstance) => labels.includes(first.label);
+  const [{ label }] = parts as [Separation];
+  const isInside = ({ labels }: LabelledInstance) => labels.includes(label);
   const servicesOf = (instances: readonly LabelledInstance[]) =>
     new Set(instances.map(({ service }) => service));
-  const names = servicesOf(
-    healthyWith.has(first.label) ? parts.flatMap((part) => part.failing) : all.filter(isInside),
-  );
-  const peers = all.filter(({ service }) => names.has(service));
-  const inside = peers.filter(isInside);
-  // Services with one instance each have no peers elsewhere.
-  const elsewhere = (inside.length < peers.length ? peers : all).filter((instance) => !isInside(instance));
-  const own = inside.filter((instance) => failing.has(instance));
+  const standingOut = servicesOf(parts.flatMap((part) => part.failing));
+  const spread = servicesOf(all.filter((instance) => !isInside(instance)));
+  const counts = (service: string) =>
+    standingOut.has(service) || (!healthyWith.has(label) && (healthy.has(service) || !spread.has(service)));
+  const inside = all.filter((instance) => isInside(instance) && counts(instance.service));
+  const peers = [...servicesOf(inside)].flatMap((service) => healthy.get(service) ?? []);
+  const most = (count: (part: Separation) => number) => Math.max(...parts.map(count));
+  const failingElsewhere = most((part) => part.failingElsewhere);
+  const healthyElsewhere = peers.filter((instance) => !isInside(instance)).length;
   return {
-    label: first.label,
-    equals: own.length === first.failing.length ? (first.equals ?? []) : [],
-    failing: own,
+    label,
+    failing: inside.filter((instance) => failing.has(instance)),
     inside: inside.length,
-    failingElsewhere: elsewhere.filter((instance) => failing.has(instance)).length,
-    elsewhere: elsewhere.length,
+    failingElsewhere,
+    // Services with one instance each have no peers.
+    elsewhere: Math.max(
+      healthyElsewhere + failingElsewhere,
+      most((part) => part.elsewhere),
+    ),
   };
 }
 
