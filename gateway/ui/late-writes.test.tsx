@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../shared/apply/registry.ts';
+import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../shared/http/definition-paths.ts';
 import { eventually, turns } from '../../shared/testing/eventually.ts';
 import { InstanceForm } from './instance-editing/form.tsx';
 import { ImportPage } from './instance-editing/import.tsx';

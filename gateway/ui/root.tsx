@@ -3,7 +3,7 @@
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
 import { addressPath, parseAddress } from './address.ts';
-import { BackgroundWrites } from './instance-editing/writer.tsx';
+import { BackgroundWrites } from './components/jobs.tsx';
 import { withKeyTransactions } from './kv/kv-transactions.ts';
 import { Support } from './live/support.ts';
 import { createWatches } from './live/watches.ts';

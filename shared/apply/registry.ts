@@ -1,5 +1,6 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
+import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../http/definition-paths.ts';
 import { ASSIGNED_NODE_HEADER } from '../http/virtual-agent.ts';
 import { identifiedChecks, idOf } from '../instances/canonical-definition.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
@@ -23,9 +24,6 @@ export interface RegisteredInstance extends InstanceDefinition {
   /** Another node has an instance with the same ID. */
   readonly isIdShared: boolean;
 }
-
-export const CATALOG_DEFINITIONS_PATH = '/v1/internal/proconsul/definitions';
-export const AGENT_DEFINITIONS_PATH = '/v1/agent/definitions';
 
 /** The catalog compares IDs without regard to case. */
 export const idKey = ({ Definition }: InstanceDefinition): string => idOf(Definition).toLowerCase();

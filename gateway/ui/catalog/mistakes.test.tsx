@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
+import { CATALOG_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import { Service } from '../pages/service.tsx';
 import { showPage } from '../testing/show-page.tsx';
 

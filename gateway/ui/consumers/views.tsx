@@ -2,7 +2,6 @@
 
 import { useEffect, useState } from 'preact/hooks';
 import { emptiedServices } from '../../../shared/apply/emptied.ts';
-import { CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
 import {
   ageText,
   COUNTING_OFF,
@@ -13,6 +12,7 @@ import {
   LOOKUPS_NOT_CALLS,
   removalWarnings,
 } from '../../../shared/consumers/describe.ts';
+import { CATALOG_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import type { Consumer } from '../../../shared/model/consumers.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { type CallApi, parseJson } from '../api.ts';

@@ -1,7 +1,7 @@
 /** Recognizes rollouts in the history, and describes them with the previous values that undo keeps. */
 
-import { CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
 import type { Query } from '../../../shared/client/transport.ts';
+import { CATALOG_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { byName, pluralize } from '../format.ts';
 import { type Fields, record, records, text } from '../model.ts';

@@ -1,7 +1,7 @@
 /** Turns a page’s failing checks into explained causes and flapping instances. */
 
 import { useMemo } from 'preact/hooks';
-import { CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
+import { CATALOG_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { parseJson } from '../api.ts';
 import type { HealthChanges } from '../history/health-changes.ts';

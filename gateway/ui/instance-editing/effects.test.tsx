@@ -1,7 +1,7 @@
 /** The instance pages say what an action will do. */
 
 import { expect, test } from 'vitest';
-import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
+import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import { ApiError } from '../api.ts';
 import { NodePage } from '../pages/node.tsx';
 import { showPage } from '../testing/show-page.tsx';

@@ -5,6 +5,7 @@ import { NODE_MAINTENANCE_ID } from '../../../shared/model/instance-state.ts';
 import { explainTimedRefusal, maintenanceQuery } from '../../../shared/model/timed-maintenance.ts';
 import { useIsAllowed, writing } from '../acl/permissions.tsx';
 import { ApiError, parseJson } from '../api.ts';
+import { useCatalogInstances } from '../catalog/definitions.ts';
 import { useLocalDatacenter } from '../catalog/local-datacenter.ts';
 import { Note } from '../components/parts.tsx';
 import { errorIfNoValue, errorUnlessUnsupported, isLoading } from '../components/unread.tsx';
@@ -14,7 +15,7 @@ import { type NodeEntry, record } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 import { NODE_HEADER, useIsGateway } from './agent-access.ts';
 import { IN_MAINTENANCE, MaintenanceDialog, type MaintenanceDialogProps } from './maintenance-dialog.tsx';
-import { useCatalogInstances, useSend } from './registry.ts';
+import { useSend } from './registry.ts';
 
 export function NodeMaintenance({ node }: { node: NodeEntry }) {
   const { name, ownChecks } = node;

@@ -2,17 +2,17 @@
 
 import { useEffect, useMemo } from 'preact/hooks';
 import {
-  AGENT_DEFINITIONS_PATH,
-  CATALOG_DEFINITIONS_PATH,
   instanceKey,
   mergeInstances,
   type RegisteredInstance,
   type Send,
 } from '../../../shared/apply/registry.ts';
 import type { Query } from '../../../shared/client/transport.ts';
+import { AGENT_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { AbsenceError, ApiError, type ApiResponse, type CallApi, parseJson } from '../api.ts';
+import { AbsenceError, ApiError, type CallApi } from '../api.ts';
+import { readDefinitions, useCatalogInstances } from '../catalog/definitions.ts';
 import { errorUnlessUnsupported } from '../components/unread.tsx';
 import type { Live } from '../live/live.ts';
 import { useLive, useScope } from '../scope.ts';
@@ -34,12 +34,6 @@ export function sendWith(call: CallApi): Send {
     if (!response.isFound) throw new ApiError(404, response.text || 'Not found');
     return response.text;
   };
-}
-
-/** The instances that the servers know. */
-export function useCatalogInstances(query: Query = {}): Live<InstanceDefinition[]> {
-  const { dc } = useScope();
-  return useLive({ path: CATALOG_DEFINITIONS_PATH, query: { dc, ...query } }, readDefinitions);
 }
 
 /** Instances with their complete definitions. Valid only in the local datacenter. */
@@ -78,7 +72,3 @@ export function instancePath({ Definition, Source, Node }: InstanceDefinition): 
 
 /** The name of the draft of an instance's form. */
 export const instanceDraft = (instance: InstanceDefinition): string => `instance ${instanceKey(instance)}`;
-
-function readDefinitions(response: ApiResponse): InstanceDefinition[] {
-  return Object.values(parseJson(response) as Record<string, InstanceDefinition>);
-}

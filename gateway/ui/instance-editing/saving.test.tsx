@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
+import { AGENT_DEFINITIONS_PATH, CATALOG_DEFINITIONS_PATH } from '../../../shared/http/definition-paths.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { BackgroundWrites } from '../components/jobs.tsx';
 import { Changes } from '../history/changes.tsx';
 import { NodePage } from '../pages/node.tsx';
 import { responseOf, showPage } from '../testing/show-page.tsx';
@@ -9,7 +10,6 @@ import { ImportPage } from './import.tsx';
 import { InstancePage } from './instance.tsx';
 import { InstanceList } from './list.tsx';
 import { scrapeConfig } from './scrape-config.tsx';
-import { BackgroundWrites } from './writer.tsx';
 
 const WEB = {
   ID: 'web',

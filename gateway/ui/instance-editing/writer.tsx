@@ -4,9 +4,9 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type BulkOptions, writeAll } from '../../../shared/apply/bulk.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
-import { Messages } from '../components/messages.tsx';
-import { numbers, pluralize } from '../format.ts';
-import { useScope, useVisit } from '../scope.ts';
+import { RunStatus, summaryOf } from '../components/jobs.tsx';
+import { pluralize } from '../format.ts';
+import { useScope } from '../scope.ts';
 import type { Job } from '../visit.ts';
 import { useSend } from './registry.ts';
 
@@ -70,47 +70,4 @@ export function useWriter(): Writer {
     },
   };
   return writer;
-}
-
-/** Shows the jobs that have outlived their page. */
-export function BackgroundWrites() {
-  const { visit } = useScope();
-  const jobs = useVisit(visit, () => visit.jobs).filter(({ isBackground }) => isBackground);
-  if (jobs.length === 0) return null;
-  return (
-    <aside class="background-writes" aria-label="Bulk changes">
-      {jobs.map((job) => (
-        <RunStatus key={job.controller} {...job}>
-          <button type="button" onClick={() => visit.report({ ...job, failures: [] })}>
-            Dismiss
-          </button>
-        </RunStatus>
-      ))}
-    </aside>
-  );
-}
-
-/** `children` follow the failures. */
-function RunStatus({ children, ...progress }: Job & { readonly children?: ComponentChildren }) {
-  const { controller, failures, isRunning, total, written } = progress;
-  const title = summaryOf(progress);
-  if (!isRunning)
-    return (
-      <Messages title={title} lines={failures}>
-        {children}
-      </Messages>
-    );
-  return (
-    <div class="note">
-      {title}
-      <progress aria-label={title} value={written} max={total} />
-      <button type="button" onClick={() => controller.abort()}>
-        Stop
-      </button>
-    </div>
-  );
-}
-
-function summaryOf({ written, total }: Job): string {
-  return `Applied ${numbers.format(written)} of ${pluralize(total, 'change')}`;
 }

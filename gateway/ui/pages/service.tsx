@@ -3,6 +3,7 @@
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { countStates } from '../../../shared/model/instance-state.ts';
 import { type ApiError, parseJson } from '../api.ts';
+import { useCatalogInstances } from '../catalog/definitions.ts';
 import { healthOf, isOwnCheck, useProduct } from '../catalog/health.ts';
 import { Instances, useCheckChanges } from '../catalog/instances.tsx';
 import { LastDay, type LastDayProps } from '../catalog/last-day.tsx';
@@ -15,7 +16,6 @@ import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { byName, pluralize, shellQuote } from '../format.ts';
 import { LastChanges } from '../history/changes.tsx';
 import { ServiceCauses, useServiceDiagnosis } from '../incidents/service-causes.tsx';
-import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
 import { type PageProps, useAbsence, useLive, useScope } from '../scope.ts';

@@ -3,13 +3,12 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { queryText } from '../../../shared/client/transport.ts';
-import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import { useHasAcls } from '../acl/acl.ts';
 import { parseJson } from '../api.ts';
+import { useCatalogInstances } from '../catalog/definitions.ts';
 import { bestMatches } from '../components/filter.ts';
 import { errorIfNoValue, errorUnlessUnsupported, Unread } from '../components/unread.tsx';
 import { hostPort } from '../format.ts';
-import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { keyPath, keyProblem, kvParts } from '../kv/kv-key.ts';
 import { records, stringList, text } from '../model.ts';
 import { routesFor } from '../routes.ts';
@@ -90,7 +89,7 @@ function Found({ typed, pages, leave }: FoundProps) {
     ]);
     const ofInstances = (instances.value ?? []).map(({ Definition, Node }): Target => {
       const name = hostPort(Definition.Address || (addresses.get(Node) ?? ''), defaultPort(Definition));
-      const id = idOf(Definition);
+      const id = Definition.ID || Definition.Name;
       return {
         name,
         kind: `instance ${id}`,

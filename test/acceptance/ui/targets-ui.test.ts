@@ -147,6 +147,8 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('(until');
     await expectAccessible();
     await press('End maintenance');
+    await shows('End the maintenance of 50 instances?');
+    await press('End maintenance');
     await shows('No check 50');
     await press('Deregister');
     await shows('Deregister 50 instances?');

@@ -204,7 +204,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await page.until('the dialog to close', `!document.querySelector('dialog')`);
     await press('Delete key');
     await page.until('the confirmation dialog', `document.querySelector('dialog[open]')`);
-    await page.evaluate(`document.querySelector('dialog .danger').click()`);
+    await page.click('dialog .danger:enabled');
     await shows('This folder is empty');
     expect(await path()).toBe('/ui/dc1/kv/app/');
   });
@@ -236,7 +236,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       'the confirmation dialog',
       `document.querySelector('dialog[open]')?.innerText.includes('This releases it')`,
     );
-    await page.evaluate(`document.querySelector('dialog .danger').click()`);
+    await page.click('dialog .danger:enabled');
     await shows('Nothing matches');
     expect(await (await fetch(`${registry.agentAddress}/v1/kv/locked`)).json()).not.toMatchObject([
       { Session: ID },
@@ -273,7 +273,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     for (const value of ['first', '<b>db1</b>']) await put('kv/prod/db', value);
     await page.open(`${registry.address}/ui/dc1/kv/prod/`);
     await press('Delete folder');
-    await page.click('dialog .danger');
+    await page.click('dialog .danger:enabled');
     await page.click('.notice a');
     await shows('<b>db1</b>');
     expect(await stored('prod/db')).toBe('');

@@ -1,11 +1,12 @@
 /** Compares the selected objects of a snapshot file with the cluster's. */
 
 import { statSync } from 'node:fs';
-import { CATALOG_DEFINITIONS_PATH, idKey, type Send } from '../../../../shared/apply/registry.ts';
+import { idKey, type Send } from '../../../../shared/apply/registry.ts';
 import { inParallel } from '../../../../shared/async/in-parallel.ts';
 import { batches, MAX_TXN_OPERATIONS, readInParts } from '../../../../shared/catalog/transaction-batches.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import { CATALOG_DEFINITIONS_PATH } from '../../../../shared/http/definition-paths.ts';
 import type { AclPolicy, AclRole } from '../../../../shared/model/acl.ts';
 import type { HealthCheck, NodeWithServiceList } from '../../../../shared/model/catalog.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
