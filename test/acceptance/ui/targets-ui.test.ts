@@ -241,6 +241,10 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     for (const format of ['CSV', 'JSON']) {
       const path = join(folder, `instances.${format.toLowerCase()}`);
       await press(`Export ${format}`);
+      if (format === 'CSV') {
+        await shows('CSV cannot hold');
+        await press('Export');
+      }
       await eventually(() => existsSync(path) && !existsSync(`${path}.crdownload`), 'the download');
       expect(await site.cluster.cli(site.gateway, ['apply', '-f', path, '-owner=ui', '-check'])).toEqual({
         code: 0,
