@@ -102,6 +102,7 @@ function floatingCopy(tables: Tables, { id, kind }: Pick<Subject, 'id' | 'kind'>
   const { checks, service } = part;
   const { node, origin } = record;
   const hasCheck = checks.some(({ definition }) => definition !== null);
+  const check = kind === 'check' ? tables.checks.get(compoundKey(nameKey(node), nameKey(id))) : undefined;
   return [
     {
       id,
@@ -110,6 +111,7 @@ function floatingCopy(tables: Tables, { id, kind }: Pick<Subject, 'id' | 'kind'>
       instance: instanceOf(service),
       address: service.Address,
       hasCheck,
+      hasFailed: check?.Status === CRITICAL && check.Output !== '',
       origin,
     },
   ];

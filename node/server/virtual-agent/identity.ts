@@ -33,6 +33,8 @@ export interface Identity {
   readonly retired?: readonly Copy[];
   /** The other hosts' instances that stay beside a registered one. */
   readonly namesakes?: readonly Copy[];
+  /** The heartbeat is a predecessor's, and says nothing about the instance. */
+  readonly isIgnored?: boolean;
 }
 
 /** A host's shutdown hooks run within this time. */
@@ -72,12 +74,12 @@ export function identify(
     (copy) => copy === newest || (newest?.id === copy.id && isSameInstance(copy, newest)),
   );
   if (newest !== undefined && (isOne || (isShared && (action === 'heartbeat' || action === 'read'))))
-    return lateHook(question, newest) ?? { id: newest.id, copies: copiesLike(newest, own) };
+    return fromPredecessor(question, newest) ?? { id: newest.id, copies: copiesLike(newest, own) };
   if (isShared && action !== 'read')
     return fitting.length > 0 ? severalFit(question, fitting) : noneFits(question, present);
   const copies = isShared ? own.filter((copy) => copy.id === id) : own;
   const [only] = inState(copies, 'floating');
-  return (only && lateHook(question, only)) ?? { id: only?.id ?? id, copies };
+  return (only && fromPredecessor(question, only)) ?? { id: only?.id ?? id, copies };
 }
 
 /**
@@ -127,12 +129,8 @@ function registered(
     Address !== '' && (registration.isIdOmitted || (hasDefaultForm(registration) && !isOwnId));
   if (!isDefault) {
     const retired = here.filter((copy) => copy.id !== id);
-    // Several hosts' agents may have the ID, and the address says which is meant.
-    const copies = here.some((copy) => copy.id === id)
-      ? plain.filter((copy) => isHere(copy) || !present.includes(copy))
-      : plain;
-    const namesakes = others([...copies, ...retired]).filter((copy) => copy.id !== id);
-    return { id, copies, retired, namesakes, isChosen: !registration.isIdOmitted };
+    const namesakes = others(retired).filter((copy) => copy.id !== id);
+    return { id, copies: plain, retired, namesakes, isChosen: !registration.isIdOmitted };
   }
   const [same] = here;
   if (same !== undefined)
@@ -188,11 +186,16 @@ export function predecessorsAfter(
   return all.filter(counts).slice(-MAX_PREDECESSORS);
 }
 
-function lateHook(question: Question, { origin }: Copy): ConsulError | undefined {
-  const { action, caller, nowMs } = question;
-  const isHook = action === 'remove' || action === 'change';
-  if (!isHook || !origin?.predecessors?.some(({ address, untilMs }) => address === caller && nowMs < untilMs))
+/** A predecessor that still runs gets the 404 on which it registers again, once its successor has failed. */
+function fromPredecessor(
+  question: Question,
+  { hasFailed, id, origin }: Copy,
+): Identity | ConsulError | undefined {
+  const { action, caller, kind, nowMs } = question;
+  if (!origin?.predecessors?.some(({ address, untilMs }) => address === caller && nowMs < untilMs))
     return undefined;
+  if (action === 'heartbeat' && kind === 'check') return { id, copies: [], isIgnored: !hasFailed };
+  if (action !== 'remove' && action !== 'change') return undefined;
   return new Conflict(
     'late-hook',
     notFound(

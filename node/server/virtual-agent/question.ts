@@ -62,6 +62,8 @@ export interface Copy {
   readonly isExcluded?: boolean;
   /** Whether the instance has a health check. Unknown for `left`. */
   readonly hasCheck?: boolean;
+  /** For a floating check: it is critical, and not just because it has had no result yet. */
+  readonly hasFailed?: boolean;
   /** Set for `floating`, if it was registered through a gateway. */
   readonly origin?: Origin | undefined;
   /** Set for `left`. `isMember` means that gossip still knows the agent. */

@@ -19,6 +19,8 @@ import { directionOf, refusalOf } from './outcomes.ts';
 import { resolve } from './resolve.ts';
 import type { VirtualAgentParts } from './writes.ts';
 
+const IGNORED = "The heartbeat was ignored, because another host's instance has replaced this host's.";
+
 /** Any server responds to a stale read of the first two. */
 export function virtualAgentReads(parts: VirtualAgentParts): LiveRead[] {
   return [
@@ -47,6 +49,7 @@ function locate(
   const incident = incidentOf(sources, question, copies, resolution);
   if (incident !== undefined) conflicts.add(incident);
   if (resolution.kind === 'refused') return refusalOf(resolution.error, [], resolution.isBrief);
+  if (resolution.isIgnored) return { warnings: [IGNORED] };
   const direction = directionOf(tables, lookup, resolution);
   if (direction.Agents.length === 0) return refusalOf(unknownId(lookup.kind, lookup.id), resolution.warnings);
   return { direction, warnings: [...resolution.warnings] };

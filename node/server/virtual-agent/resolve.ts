@@ -38,6 +38,7 @@ export interface Meant {
   /** See `Identity`. */
   readonly retired: readonly Copy[];
   readonly namesakes: readonly Copy[];
+  readonly isIgnored: boolean;
   readonly warnings: readonly string[];
 }
 
@@ -63,7 +64,7 @@ export function resolve(question: Question, all: readonly Copy[]): Resolution {
   );
   if (identity instanceof ConsulError) return { kind: 'refused', error: identity };
 
-  const { copies: own, id, namesakes = [], retired = [] } = identity;
+  const { copies: own, id, isIgnored = false, namesakes = [], retired = [] } = identity;
   const held = inState(
     own,
     'floating',
@@ -96,6 +97,7 @@ export function resolve(question: Question, all: readonly Copy[]): Resolution {
     dropped,
     retired,
     namesakes,
+    isIgnored,
     warnings: warningsOf(question, held, own, dropped),
   };
 }
@@ -258,7 +260,10 @@ function warningsOf(
     action === 'register' || action === 'remove' ? inState(own, 'migrated').filter(isKept).length : 0;
   const absent = action === 'register' ? [] : dropped.filter(({ isFinal }) => isFinal);
   const left = action === 'remove' && held.length + dropped.length === 0 ? inState(own, 'left') : [];
+  const other =
+    action === 'register' || action === 'heartbeat' ? undefined : held.find(({ id }) => id !== question.id);
   const warnings = [
+    other && `Several hosts have this ID. The caller's instance is ${JSON.stringify(other.id)}.`,
     outsider &&
       (action === 'register'
         ? `This is a second instance: agent ${JSON.stringify(outsider.node)}, outside the gateway's pool, has the same ID.`

@@ -44,7 +44,11 @@ export function withStoredIds(change: InstanceChange, question: Question, meant:
   ): Check => {
     const claim = question.claims?.find((each) => each.id === requested);
     if (claim === undefined) return check;
-    const CheckID = storedCheckId(claim, serviceId, suffix ?? serviceId);
+    // A restored definition has its stored IDs, so only their present holders are in its way.
+    const holders = claim.holders.filter(
+      (copy) => !question.isExact || copy.id === claim.id || copy.instance.ID === serviceId,
+    );
+    const CheckID = storedCheckId({ ...claim, holders }, serviceId, suffix ?? serviceId);
     if (CheckID !== claim.id) share('check', claim.id, serviceId, claim.holders);
     return CheckID === claim.id ? check : { ...check, CheckID };
   };

@@ -96,6 +96,9 @@ export function placeFloating(
     ...(viaLeader?.origin && { origin: internDeep({ ...viaLeader.origin, index }) }),
   };
   const record = withImpliedAddress(tables, wanted, before);
+  // A predecessor's heartbeats must no longer go straight to the agent.
+  if (viaLeader?.origin?.predecessors && before?.parts[0]?.service.Address !== parts[0]?.service.Address)
+    change.watches.touch(topic.heartbeatRoutes);
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (isOrphanOffer(registration) && clusterLevel(tables) >= 7) setSuccessor(tables, true);

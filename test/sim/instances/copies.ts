@@ -64,7 +64,19 @@ function throughGateway(meant: State, change: Change, { isReachable }: Circumsta
   if (change.kind === 'deregister') return [[]];
   if (change.kind === 'edit') return [meant.map((copy) => ({ ...copy, ...change.fields }))];
   const places = new Set([FLOATING, ...meant.map(({ place }) => place).filter(isReachable)]);
-  return [...places].flatMap((place) => registered(place, change.address, meant).map((copy) => [copy]));
+  const replaced = [...places].flatMap((place) =>
+    registered(place, change.address, meant).map((copy) => [copy]),
+  );
+  // Copies of one instance, which writes at several agents have made, change together.
+  const areOne = new Set(meant.map(({ address }) => address)).size === 1;
+  const updated = meant.reduce<State[]>(
+    (states, copy) =>
+      states.flatMap((state) =>
+        registered(copy.place, change.address, [copy]).map((each) => [...state, each]),
+      ),
+    [[]],
+  );
+  return areOne ? [...replaced, ...updated] : replaced;
 }
 
 /** Whether a successor inherits maintenance mode is not specified. */

@@ -180,6 +180,26 @@ test("a predecessor's shutdown hook spares its successor for ten minutes, unless
     expect((await from(A, 'service/deregister/only')).status).toBe(200);
   }));
 
+test("a predecessor's heartbeats do not count, and bring it back once its successor has failed", () =>
+  run(async ({ cluster, from, instances, register }) => {
+    const fixed = { ID: 'only', Check: { TTL: '10s' } };
+    const beat = async (address, verb = 'pass') => (await from(address, `check/${verb}/service:only`)).status;
+    await register(A, fixed);
+    await beat(A);
+    await register(B, fixed);
+    await cluster.sleep(2000);
+    expect([await beat(B), await beat(A, 'fail'), await instances('?passing')]).toEqual([
+      200,
+      200,
+      { only: B },
+    ]);
+    const statuses = [];
+    for (let i = 0; i < 4; i++) statuses.push(await cluster.sleep(4000).then(() => beat(A)));
+    expect([statuses.at(0), statuses.at(-1), await instances('?passing')]).toEqual([200, 404, {}]);
+    await register(A, fixed);
+    expect([await beat(A), await instances('?passing')]).toEqual([200, { only: A }]);
+  }));
+
 test('a registration does not erase an address', () =>
   run(async ({ from, instances, register }) => {
     await register(A);
