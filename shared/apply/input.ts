@@ -28,6 +28,12 @@ export interface RowInput {
   readonly secretKeys?: readonly string[];
   /** The fields for which the row's table has columns. Default: all. */
   readonly fields?: ReadonlySet<string>;
+  /** The fields that have no column and got their value from `-service` or `-port`. */
+  readonly defaulted?: readonly string[];
+  /** The row with another default port, which an added check follows. */
+  readonly atPort?: (port: string) => Row;
+  /** Without a column that its table lacks, the row fits several instances. */
+  readonly isAmbiguous?: boolean;
   /** By field, the flag that turns its column into Meta. */
   readonly metaFlags?: Readonly<Record<string, string>>;
 }

@@ -2,54 +2,71 @@
 
 import { idOf } from '../instances/canonical-definition.ts';
 import { withMovedChecks } from '../instances/check-targets.ts';
+import { quoted } from '../instances/passwords.ts';
 import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { RowInput, ServiceInput } from './input.ts';
 import { COLUMNS, formatTags, parsePort, parseTags, type Row, rowId, rowOf } from './row.ts';
 
-const ENDPOINT = ['address', 'port'] as const;
+const IDENTITY = ['name', 'address', 'port'] as const;
+type Lacking = readonly (typeof IDENTITY)[number][];
 
 /**
- * Fills in the address and port, from which an ID may derive.
+ * Fills in the name, address and port, from which an ID may derive. Registered values precede the table's defaults.
  *
  * @param present the instance with this ID
  * @param owned the instances that a row without an ID may stand for
- * @returns the inputs, and those among them that could stand for several instances
  */
 export function withKeptEndpoints(
   declared: readonly ServiceInput[],
   present: (id: string) => ServiceDefinition | undefined,
   owned: readonly ServiceDefinition[],
-): { inputs: ServiceInput[]; ambiguous: ReadonlySet<ServiceInput> } {
-  const claimed = new Set(declared.flatMap((each) => ('row' in each ? rowId(each.row).toLowerCase() : [])));
-  const indexes = new Map<string, Map<string, ServiceDefinition[]>>();
-  const matches = (row: Row, lacking: readonly string[]): ServiceDefinition[] => {
+  isPruning: boolean,
+): { inputs: ServiceInput[]; warnings: string[] } {
+  const claimed = new Set(
+    declared.map((each) => ('row' in each ? rowId(each.row) : idOf(each.definition)).toLowerCase()),
+  );
+  const indexes = new Map<string, Map<string, Row[]>>();
+  let unclaimed: Row[] | undefined;
+  const matches = (row: Row, lacking: Lacking): Row[] => {
     const blanks = Object.fromEntries(['id', ...lacking].map((column) => [column, '']));
     const keyOf = (each: Row): string => rowId({ ...each, ...blanks }).toLowerCase();
-    const index =
-      indexes.get(lacking.join()) ??
-      Map.groupBy(
-        owned.filter((each) => !claimed.has(idOf(each).toLowerCase()) && hasDerivedId(rowOf(each))),
-        (each) => keyOf(rowOf(each)),
-      );
+    unclaimed ??= [...byDerivedId(owned)].flatMap(([id, each]) => (claimed.has(id) ? [] : each));
+    const index = indexes.get(lacking.join()) ?? Map.groupBy(unclaimed, keyOf);
     indexes.set(lacking.join(), index);
     return index.get(keyOf(row)) ?? [];
   };
-  const ambiguous = new Set<ServiceInput>();
+  /** Prefers the instances that have a default's value. */
+  const candidates = (row: Row, lacking: Lacking): Row[] => {
+    const but = (column: string): Lacking => lacking.filter((each) => each !== column || row[each] === '');
+    // Another name and another port are a further service of the host, unless that would replace the first.
+    const attempts = [but('name'), but('port'), ...(isPruning ? [lacking] : [])];
+    return attempts.map((each) => matches(row, each)).find(({ length }) => length > 0) ?? [];
+  };
+  const overruled = new Map<string, string>();
   const inputs = declared.map((input) => {
     if (!('row' in input)) return input;
-    const { row } = input;
-    const lacking = ENDPOINT.filter((column) => row[column] === '' && lacks(input, column));
+    const { row, defaulted = [] } = input;
+    const lacking = IDENTITY.filter(
+      (column) =>
+        defaulted.includes(column) || (column !== 'name' && row[column] === '' && lacks(input, column)),
+    );
     if (lacking.length === 0) return input;
     const own = present(rowId(row));
-    const [base, other] = own ? [own] : row.id === '' ? matches(row, lacking) : [];
-    if (other) ambiguous.add(input);
-    if (other || base === undefined) return input;
-    const kept = rowOf(base);
-    const cells = Object.fromEntries(lacking.map((column) => [column, kept[column]]));
-    return { ...input, row: { ...row, ...cells, id: row.id || (own ? kept.id : '') } };
+    const [kept, other] = own ? [rowOf(own)] : row.id === '' ? candidates(row, lacking) : [];
+    if (other) return { ...input, isAmbiguous: true };
+    const differing = lacking.filter((column) => kept?.[column] && kept[column] !== row[column]);
+    if (kept === undefined || differing.length === 0) return input;
+    for (const column of differing.filter((each) => row[each] !== '' && !overruled.has(each)))
+      overruled.set(
+        column,
+        `${input.location}: rows like this keep their registered ${column} ${quoted(kept[column])} instead of ${quoted(row[column])}; to change it, add the column ${column}`,
+      );
+    const cells = Object.fromEntries(differing.map((column) => [column, kept[column]]));
+    const moved = cells.port === undefined ? row : (input.atPort?.(cells.port) ?? row);
+    return { ...input, row: { ...moved, ...cells, id: row.id || (own ? kept.id : '') } };
   });
-  return { inputs, ambiguous };
+  return { inputs, warnings: [...overruled.values()] };
 }
 
 /** Fills in the tags, Meta and checks. The checks move to the row's address and port. */
@@ -74,4 +91,12 @@ export function withKeptCells(input: RowInput, base: ServiceDefinition | undefin
 
 const lacks = ({ fields }: RowInput, field: string): boolean => fields?.has(field) === false;
 
-const hasDerivedId = (row: Row): boolean => rowId({ ...row, id: '' }).toLowerCase() === row.id.toLowerCase();
+/** The instances whose IDs are derived, by that ID in lower case. The URLs of one site count as one. */
+function byDerivedId(definitions: readonly ServiceDefinition[]): Map<string, Row> {
+  return new Map(
+    definitions.map(rowOf).flatMap((row) => {
+      const id = rowId({ ...row, id: '' }).toLowerCase();
+      return id === row.id.toLowerCase().replace(/~\w+$/, '') ? [[id, row] as const] : [];
+    }),
+  );
+}

@@ -123,17 +123,18 @@ export function planServices(
   const safe = options.allowsCredentials
     ? { inputs: declared, warnings: [] }
     : withoutCredentialLabels(declared);
-  const { inputs, ambiguous } = withKeptEndpoints(
-    withDistinctPages(withDistinctTargets(safe.inputs, definitions), definitionAs),
+  const kept = withKeptEndpoints(
+    withDistinctTargets(safe.inputs, definitions),
     definitionAs,
     definitions.filter((each) => owner === '' || ownerOf(each) === owner),
+    Boolean(options.prune),
   );
+  const inputs = withDistinctPages(kept.inputs, definitionAs);
   const byId = Map.groupBy(inputs, (input) => idOfInput(input).toLowerCase());
   const strangers = instances.filter((instance) => !byId.has(idKey(instance)));
   const absent = new Set(strangers.filter(({ Definition }) => owner !== '' && ownerOf(Definition) === owner));
   const context: Context = {
     options,
-    ambiguous,
     pruned: new Set(options.prune ? absent : []),
     strangers: Map.groupBy(strangers, ({ Definition }) => endpointKey(Definition)),
     checkOwners: new Map(),
@@ -141,7 +142,7 @@ export function planServices(
   const steps: ServiceStep[] = [];
   const problems: string[] = [];
   const skipped: string[] = [];
-  const warnings = [...safe.warnings];
+  const warnings = [...safe.warnings, ...kept.warnings];
   const unreadable = [...(options.unreadable ?? [])];
   let [unchanged, rowProblems] = [0, 0];
   for (const input of inputs) {
@@ -197,7 +198,6 @@ export function planServices(
 /** What the inputs of one plan share. */
 interface Context {
   readonly options: PlanOptions;
-  readonly ambiguous: ReadonlySet<ServiceInput>;
   /** The instances to prune if every row is applied. */
   readonly pruned: ReadonlySet<RegisteredInstance>;
   /** The instances whose IDs are not in the input, by `endpointKey`. */
@@ -304,7 +304,7 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
 function cellProblems(
   input: RowInput,
   present: RegisteredInstance | undefined,
-  { options, ambiguous, pruned }: Context,
+  { options, pruned }: Context,
 ): CellProblem[] {
   const { row } = input;
   const cells = rowProblems(
@@ -312,9 +312,14 @@ function cellProblems(
     present?.Definition,
     input.needsAddress,
   );
-  if (ambiguous.has(input))
+  if (input.isAmbiguous)
     cells.push({
-      column: row.address === '' ? 'address' : 'port',
+      column:
+        row.address === ''
+          ? 'address'
+          : row.port === '' || input.defaulted?.includes('port')
+            ? 'port'
+            : 'name',
       message: 'without this column, the row fits several instances; add it',
     });
   const placeholder =

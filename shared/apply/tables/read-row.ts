@@ -16,7 +16,7 @@ import {
   withoutPrefixLength,
 } from './content.ts';
 import { IGNORE, META } from './headers.ts';
-import type { ColumnLayout } from './layout.ts';
+import { type ColumnLayout, has } from './layout.ts';
 import type { RowCheck, TableOptions } from './options.ts';
 import { skipTotalFlag } from './remedy.ts';
 
@@ -29,6 +29,21 @@ export function readRow(
   const row = rowOfCells(source, columns, options);
   const problem = labelProblem(source, columns);
   return problem === undefined || (typeof row !== 'string' && options.registered?.find(row)) ? row : problem;
+}
+
+/** The fields that have no column, and that `readRow` takes from the options. */
+export function defaultedFields(
+  source: TableRow,
+  columns: readonly ColumnLayout[],
+  { service, port }: TableOptions,
+): string[] {
+  const address = halfWidth(cellText(source.cells[columns.findIndex(({ field }) => field === 'address')]));
+  return [
+    ...(service && !has(columns, 'name') ? ['name'] : []),
+    ...(port && !has(columns, 'port') && !looksLikeUrl(address) && hostAndPort(address).port === ''
+      ? ['port']
+      : []),
+  ];
 }
 
 function labelProblem(source: TableRow, columns: readonly ColumnLayout[]): string | undefined {

@@ -11,7 +11,7 @@ import { flagsForHeader, headerAdvice } from './header-advice.ts';
 import { isExportHeader, META } from './headers.ts';
 import { type ColumnLayout, has, type Layout } from './layout.ts';
 import type { TableOptions } from './options.ts';
-import { readRow } from './read-row.ts';
+import { defaultedFields, readRow } from './read-row.ts';
 import { registeredReading } from './registered-layout.ts';
 import { columnFlag, layoutProblems, layoutWarnings, type SectionContext, suggestedFlags } from './remedy.ts';
 
@@ -98,7 +98,21 @@ function readSection(context: SectionContext, input: InputBuilder): void {
       input.unreadable.push({ id: each.problem === undefined ? cellText(each.cells[idAt]) : undefined });
     } else {
       read.set(each, row);
-      input.services.push({ location, row, needsAddress, secretKeys, fields, metaFlags });
+      const defaulted = defaultedFields(each, columns, options);
+      const atPort = (port: string): Row => {
+        const moved = readRow(each, columns, { ...options, port });
+        return typeof moved === 'string' ? row : moved;
+      };
+      input.services.push({
+        location,
+        row,
+        needsAddress,
+        secretKeys,
+        fields,
+        defaulted,
+        metaFlags,
+        ...(options.check && { atPort }),
+      });
     }
   }
   const warn = (message: string, test: (row: Row, source: TableRow) => unknown): void => {

@@ -27,6 +27,53 @@ describe('a column that the table lacks', () => {
     expect(await edit(csv(), after)).toMatchObject({ code: 0, writes: [] });
   });
 
+  test.each([
+    ['port', 'name,address\ndb,10.0.0.1\nnode,10.0.0.1', 'node-10.0.0.1-9100'],
+    ['name', 'address,port\n10.0.0.1,9187\n10.0.0.1,9100', 'node-10.0.0.1-9100'],
+    ['name and port', 'address\n10.0.0.1\n10.0.0.2', 'node-10.0.0.2-9100'],
+  ])('keeps the %s despite a flag, which fills in only new rows', async (_, after, other) => {
+    const flags = '-yes -prune -service node -port 9100 -add-check tcp';
+    const before = `name,address,port\ndb,10.0.0.1,9187\n,${other.split('-')[1]},`;
+    const { instances } = await runApply(before, flags);
+    expect(await runApply(after, flags, { instances })).toMatchObject({ code: 0, writes: [] });
+    const grown = await runApply(
+      `${after}\n${after
+        .split('\n')
+        .at(-1)
+        .replace(/10\.0\.0\.\d/, '10.0.0.3')}`,
+      flags,
+      { instances },
+    );
+    expect(idsOf(grown)).toEqual(['db-10.0.0.1-9187', other, 'node-10.0.0.3-9100']);
+  });
+
+  test.each([
+    ['name,id,address,port\ndb,a,10.0.0.1,9187', 'id,address\na,10.0.0.1', '-service node -port 9100'],
+    ['name,address,port\ndb,10.0.0.1,9187', 'name,address\ndb,10.0.0.1', '-add-check http/up'],
+    [
+      'name,address\ns,https://a.test/1\ns,https://a.test/2',
+      'address\nhttps://a.test/1\nhttps://a.test/2',
+      '-service node',
+    ],
+  ])('changes nothing of %j', async (before, after, flags) => {
+    const { instances } = await runApply(before, `-yes ${flags.startsWith('-add') ? flags : ''}`);
+    expect(await runApply(after, `-yes -prune ${flags}`, { instances })).toMatchObject({
+      code: 0,
+      writes: [],
+    });
+  });
+
+  test('leaves to the flags an empty cell, an instance without a port, and a further service', async () => {
+    const before = 'name,address,port\ndb,10.0.0.1,1';
+    expect(idsOf(await edit(before, before.slice(0, -1), '-yes -port 2'))).toEqual(['db-10.0.0.1-2']);
+    const portless = 'name,address\ndb,10.0.0.1';
+    expect(idsOf(await edit(portless, portless, '-yes -port 2'))).toEqual(['db-10.0.0.1-2']);
+    const { instances } = await runApply(before, '-yes');
+    expect(
+      idsOf(await runApply('address\n10.0.0.1', '-yes -service web -port 2', { instances })),
+    ).toHaveLength(2);
+  });
+
   test('differs from an empty cell, which clears the value', async () => {
     const run = await edit(
       csv(),
