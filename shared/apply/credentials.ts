@@ -1,7 +1,7 @@
-/** Keeps Meta values and tags whose names suggest credentials out of the registry, whatever the input's format. */
+/** Keeps Meta values and tags that hold credentials out of the registry, whatever the input's format. */
 
 import { hidePasswords, isCredentialName, quoted } from '../instances/passwords.ts';
-import { labelOfTag } from '../instances/prometheus-target.ts';
+import { ADDRESS_LABEL, labelOfTag, PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
 
@@ -11,6 +11,8 @@ export const YES_OR_NO = /^(y|n|yes|no|true|false|on|off|是|否)$/i;
 
 /** A text field of a JSON object, or of a Python dictionary as NetBox exports one. */
 const NESTED_FIELD = /["']([^"']{1,100})["']: ?["']([^"']+)/g;
+/** A parameter of a URL or a connection string. One that is hidden already does not count. */
+const PARAMETER = /(?:^|[?&;\s])([\w-]{1,100})=(?!\*\*\*$)([^&;\s]+)/g;
 
 type Labelled = Pick<ServiceDefinition, 'Meta' | 'Tags'>;
 
@@ -25,10 +27,11 @@ export function withoutCredentialLabels(declared: readonly ServiceInput[]): {
   warnings: string[];
 } {
   const dropped = new Set<string>();
-  const withPasswords = new Set<string>();
   // Targets share their label names, and judging a name takes several regular expressions.
   const harmless = new Set<string>();
   const isKept = ([name, value]: readonly [string, string]): boolean => {
+    // Without its text, a target would be another one, so `credentialProblem` refuses it instead.
+    if (name === PROBE_TARGET_KEY || name === ADDRESS_LABEL) return true;
     if (harmless.has(name) && !containsCredential(value)) return true;
     if (!isCredential(name, '*')) harmless.add(name);
     if (!isCredential(name, value)) return true;
@@ -42,17 +45,9 @@ export function withoutCredentialLabels(declared: readonly ServiceInput[]): {
       Meta: Object.fromEntries(Object.entries(Meta).filter(isKept)),
       Tags: Tags.filter((tag) => pairsOfTag(tag).every(isKept)),
     };
-    for (const [name, value] of pairsOf(kept))
-      if (/[@=]/.test(value) && hidePasswords(value) !== value) withPasswords.add(name);
     return { ...input, definition: { ...input.definition, ...kept } };
   });
-  const warnings = [
-    ...[...dropped].map((name) => `dropped the label ${quoted(name)}: it ${CREDENTIAL_PROBLEM}`),
-    // The scrape may need such a URL.
-    ...[...withPasswords].map(
-      (name) => `${quoted(name)} is stored with a password, which everyone who can read the service sees`,
-    ),
-  ];
+  const warnings = [...dropped].map((name) => `dropped the label ${quoted(name)}: it ${CREDENTIAL_PROBLEM}`);
   return { inputs, warnings };
 }
 
@@ -78,6 +73,11 @@ export function shownTag(tag: string): string {
 function containsCredential(value: string): boolean {
   return (
     value.startsWith('Bearer ') ||
+    (/[@=]/.test(value) && hidePasswords(value) !== value) ||
+    (value.includes('=') &&
+      [...value.matchAll(PARAMETER)].some(
+        ([, name = '', text = '']) => !YES_OR_NO.test(text) && isCredentialName(name),
+      )) ||
     (/^[[{]/.test(value) &&
       [...value.matchAll(NESTED_FIELD)].some(([, name = '', text = '']) => isCredential(name, text)))
   );
@@ -92,5 +92,8 @@ function pairsOfTag(tag: string): [name: string, value: string][] {
   const [label] = labelOfTag(tag);
   if (label) return [label];
   const [, name, value = ''] = /^([\p{L}\p{N}_.-]+)[=:](.*)/su.exec(tag) ?? [];
-  return name === undefined ? [] : [[name.split(/\.(?!key$)/i).at(-1) ?? name, value]];
+  const pairs: [string, string][] =
+    name === undefined ? [] : [[name.split(/\.(?!key$)/i).at(-1) ?? name, value]];
+  // The whole tag may be a URL.
+  return [...pairs, ['tags', tag]];
 }

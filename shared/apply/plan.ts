@@ -387,8 +387,11 @@ export function differences(
   });
 }
 
+/** `hideSecrets` leaves the rest of a URL readable, but does not understand JSON. */
 const isSecret = (key: string, value: string, secretKeys: readonly string[]): boolean =>
-  secretKeys.includes(key) || isCredential(key, '*') || isCredential(key, value);
+  secretKeys.includes(key) ||
+  isCredential(key, '*') ||
+  isCredential(key, /^[[{]/.test(value) ? value : hideSecrets(value));
 
 function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
   const wanted =

@@ -9,7 +9,7 @@ async function planOf(target: string, labels = {}) {
   const { services, warnings } = file.read({});
   return {
     definition: services[0].definition,
-    ...planServices(services, [], { owner: 'monitoring' }),
+    ...planServices(services, [], { owner: 'monitoring', allowsCredentials: true }),
     warnings,
   };
 }

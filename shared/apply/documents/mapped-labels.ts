@@ -30,7 +30,10 @@ export function mappedLabels(
     const wanted = mapping.size === 0 ? undefined : mapping.get(columnKey(name));
     if (wanted === IGNORE) continue;
     // A credential keeps its name, by which the planner drops it.
-    const field = wanted && (allowsCredentials || !isCredential(name, value)) ? wanted : '';
+    // A check's URL may have a password, which readers of the service do not see.
+    const isSecret =
+      wanted && !allowsCredentials && isCredential(name, wanted === 'check.http' ? '*' : value);
+    const field = wanted && !isSecret ? wanted : '';
     // NetBox writes an unset custom field as Python does.
     const cell = value === 'None' && name.startsWith('__meta_netbox_') ? '' : value.trim();
     const column = COLUMNS.find((each) => each === field);

@@ -292,7 +292,11 @@ test('the plan shows values and checks, but no password', async () => {
   keys.shown = { env: 'test', conf: 'a\nc\n', url: 'postgres://app:s3cret@db/y' };
   const services = [{ name: 'shown', check: { tcp: '127.0.0.1:1', interval: '1h' } }];
   const probes = file('probes.json', [{ targets: ['https://mon:s3cret@a.example.test/x'] }]);
-  const { out } = await apply(file('shown.json', { keys, services }), 'shown', `-check -f=${probes}`);
+  const { out } = await apply(
+    file('shown.json', { keys, services }),
+    'shown',
+    `-check -allow-credentials -f=${probes}`,
+  );
   for (const text of ['("prod" -> "test")', '    -b\n    +c\n', 'check TCP 127.0.0.1:1 every 1h', 'mon:***@'])
     expect(out).toContain(text);
   expect(out).not.toContain('s3cret');
@@ -400,8 +404,10 @@ test.skipIf(DISCOVERIES.some(([, program]) => !program)).each(DISCOVERIES)(
     );
     if (discovery === 'http_sd_configs') groups.push(...(await groupsBeyondMeta(prometheusProgram)));
     const path = file('random.json', groups);
-    expect(await apply(path, 'sd', '-yes -prune')).toEqual(success('Applied'));
-    expect(await apply(path, 'sd', '-check -prune')).toEqual(success('0 to add, 0 to change, 0 to remove'));
+    expect(await apply(path, 'sd', '-yes -prune -allow-credentials')).toEqual(success('Applied'));
+    expect(await apply(path, 'sd', '-check -prune -allow-credentials')).toEqual(
+      success('0 to add, 0 to change, 0 to remove'),
+    );
     expect(await call('catalog/service/consul')).toHaveLength(3);
     const page = readFileSync(new URL('../../../docs/guides/prometheus.md', import.meta.url), 'utf8');
     // As for a blackbox exporter, so that any text is a valid target and nothing is contacted but a closed port.

@@ -320,9 +320,13 @@ test.each([
 
 test('several URLs of one site are instances whose IDs survive edits of the list', async () => {
   const apply = (paths, instances = []) =>
-    runApply(paths.map((path) => `https://shop.test${path}`).join('\n'), '-service s -prune -yes', {
-      instances,
-    });
+    runApply(
+      paths.map((path) => `https://shop.test${path}`).join('\n'),
+      '-service s -prune -yes -allow-credentials',
+      {
+        instances,
+      },
+    );
   const one = await apply(['/login']);
   expect(idsOf(one)).toEqual(['s-shop.test-443']);
   const two = await apply(['/cart', '/login'], one.instances);

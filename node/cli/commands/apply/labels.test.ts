@@ -74,11 +74,32 @@ describe('credentials', () => {
     expect(await apply(content, flags, instances, name)).toMatchObject({ code: 0, writes: [] });
   });
 
-  test('in a URL are stored with a warning, because the plan hides them', async () => {
-    const run = await apply([{ targets: ['redis://u:example-1@a'], labels: { dsn: 'pg://u:example-2@a' } }]);
-    expect(run.err).toMatch(/"probe_target" is stored with a password/);
-    expect(run.err).toMatch(/"dsn" is stored with a password/);
-    expect(run.out + run.err).not.toContain('example-');
+  describe.each([
+    'redis://u:example-1@a',
+    'u:example-1@tcp(a:3306)/',
+    'https://a.test/?api_key=example-1',
+    'host=a password=example-1',
+  ])('within %s', (text) => {
+    test.each([
+      ['a target', 1, [{ targets: [text, 'b'] }]],
+      ['a long target', 1, [{ targets: [`${text}&${'x'.repeat(600)}`, 'b'] }]],
+      ['a label', 0, [{ targets: ['b'], labels: { dsn: text, 'a.b': text } }]],
+      ['Meta', 1, { ID: 'a', Name: 'a', Meta: { dsn: text } }],
+      ['a tag', 1, { ID: 'a', Name: 'a', Tags: [text] }],
+    ])('need the flag in %s', async (_, code, content) => {
+      const run = await apply(content);
+      expect([run.code, run.err]).toEqual([code, expect.stringContaining('-allow-credentials')]);
+      expect(JSON.stringify(run.instances) + run.out + run.err).not.toContain('example-1');
+      expect(JSON.stringify((await apply(content, '-allow-credentials')).instances)).toContain('example-1');
+    });
+  });
+
+  test('in a label still reach a check, whose URL only writers see', async () => {
+    const url = 'https://u:example-1@a.test/';
+    const { Meta, Checks } = byId(
+      await apply([{ targets: ['a'], labels: { url } }], '-column url=check.http'),
+    )['node-a'];
+    expect([Meta.url, Checks]).toMatchObject([undefined, [{ HTTP: url }]]);
   });
 
   test('are not the tags that route to a service of such a name', async () => {
