@@ -70,6 +70,8 @@ export interface Input {
   readonly problems: readonly string[];
   /** One for each of the problems that concern a single row. */
   readonly unreadable: readonly UnreadableRow[];
+  /** The locations of targets without text. They declare nothing, but may have replaced a registered one. */
+  readonly emptyTargets: readonly string[];
   /** Warnings about guessed, unread or altered input. */
   readonly warnings: readonly string[];
   /** The rows and sheets that declare nothing, each with its reason: `hosts.csv, rows 3-4: comment`. */
@@ -84,6 +86,7 @@ export const emptyInput = (): InputBuilder => ({
   keys: [],
   problems: [],
   unreadable: [],
+  emptyTargets: [],
   warnings: [],
   skipped: [],
 });
@@ -94,6 +97,7 @@ export function mergeInputs(inputs: readonly Input[]): Input {
     keys: inputs.flatMap(({ keys }) => keys),
     problems: inputs.flatMap(({ problems }) => problems),
     unreadable: inputs.flatMap(({ unreadable }) => unreadable),
+    emptyTargets: inputs.flatMap(({ emptyTargets }) => emptyTargets),
     warnings: inputs.flatMap(({ warnings }) => warnings),
     skipped: inputs.flatMap(({ skipped }) => skipped),
   };

@@ -102,6 +102,8 @@ export interface PlanOptions {
   readonly isUnattended?: boolean;
   /** The rows that their readers have refused. */
   readonly unreadable?: readonly UnreadableRow[];
+  /** See `Input.emptyTargets`. */
+  readonly emptyTargets?: readonly string[];
   readonly keyPolicy?: KeyPolicy | undefined;
   /** Further validation of a definition that is about to be written. Returns the problem. */
   readonly validate?: (definition: ServiceDefinition) => string | undefined;
@@ -166,6 +168,13 @@ export function planServices(
       if (outcome.step && !(second && present)) steps.push(outcome.step);
       else unchanged++;
     }
+  }
+  for (const location of options.isUnattended && options.prune && absent.size > 0
+    ? (options.emptyTargets ?? [])
+    : []) {
+    problems.push(`${location}: the target is empty, and may stand for an instance; fill it in or remove it`);
+    rowProblems++;
+    unreadable.push({});
   }
   const { missing, isCertain } = unclaimed([...absent], unreadable, (id) => registered.has(id.toLowerCase()));
   for (const instance of options.prune && isCertain ? missing : []) {
@@ -257,8 +266,11 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
       ? ''
       : input.row.address;
     if (cells.length > 0) return refusal(cells.map(cellText), address);
-  } else if (input.isTarget && present && options.isUnattended) {
-    const placeholder = placeholderProblem(input.definition.Address ?? '', [present]);
+  } else if (input.isTarget && options.isUnattended) {
+    const placeholder = placeholderProblem(
+      input.definition.Address ?? '',
+      present ? [present] : context.pruned,
+    );
     if (placeholder) return refusal([`: ${placeholder}`]);
   }
   const described = atImpliedAddress(

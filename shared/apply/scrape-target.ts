@@ -8,6 +8,9 @@ import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
 import { idPart, rowId } from './row.ts';
 
+/** Never resolves (RFC 6761). An instance without an address would get its agent's. */
+export const NO_HOST = 'target.invalid';
+
 export function targetId(job: string, target: string): string {
   return idPart(`${job}-${hidePasswords(target)}`);
 }

@@ -1,12 +1,12 @@
 /** Decides which rows must not be applied because of what is registered, and which instances they keep. */
 
-import { idOf } from '../instances/canonical-definition.ts';
 import { quoted } from '../instances/passwords.ts';
 import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { UnreadableRow } from './input.ts';
 import { idKey, type RegisteredInstance } from './registry.ts';
 import { rowOf } from './row.ts';
+import { NO_HOST, shownId } from './scrape-target.ts';
 import { looksLikeHost } from './tables/content.ts';
 
 /** Equal for two registrations of the same thing. Several pages or scrapes of one port differ. '' without an address. */
@@ -27,11 +27,14 @@ export function placeholderProblem(
   address: string,
   displaced: Iterable<RegisteredInstance>,
 ): string | undefined {
-  if (address === '' || /\d/.test(address) || looksLikeHost(address)) return undefined;
-  const real = [...displaced].find(({ Definition }) => looksLikeHost(Definition.Address ?? ''))?.Definition;
+  const isWord = address !== '' && !/\d/.test(address) && !looksLikeHost(address);
+  if (!isWord && address !== NO_HOST) return undefined;
+  const real = [...displaced].find(
+    ({ Definition: { Address = '' } }) => Address !== NO_HOST && looksLikeHost(Address),
+  )?.Definition;
   return (
     real &&
-    `${quoted(address)} may be a placeholder, and would replace ${quoted(idOf(real))}; if it is a host name, confirm it in a run without -yes and -every`
+    `${isWord ? quoted(address) : 'a target without a valid address'} may be a placeholder, and would replace ${quoted(shownId(real))}; if it is intended, confirm it in a run without -yes and -every`
   );
 }
 

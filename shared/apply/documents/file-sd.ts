@@ -7,15 +7,13 @@ import { ADDRESS_LABEL, storedLabels, targetText } from '../../instances/prometh
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import { NEEDS_SERVICE, nameOfFile } from '../input.ts';
 import { COLUMNS, cellProblem, idPart, parsePort } from '../row.ts';
-import { targetId } from '../scrape-target.ts';
+import { NO_HOST, targetId } from '../scrape-target.ts';
 import { withoutPrefixLength } from '../tables/content.ts';
 import { withAddedChecks } from '../tables/read-row.ts';
 import { type DocumentFile, type Entry, type EntryDefaults, locationOf, problemAt } from './entry.ts';
 import { type MappedLabels, mappedLabels } from './mapped-labels.ts';
 import { fieldOf, isCollection, type Node } from './node.ts';
 
-/** Never resolves (RFC 6761). An instance without an address would get its agent's. */
-const NO_HOST = 'target.invalid';
 const NAMES_SHOWN = 3;
 const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
   ['http', 80],
@@ -37,11 +35,14 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
   const kept = (labels?.items ?? []).filter(isEffective).map(({ name, text }) => [name, text] as const);
   const reported = new Set<string>();
   for (const [at, target] of (targets?.items ?? []).entries())
-    yield ({ services, problems, unreadable, warnings }, defaults) => {
+    yield ({ services, problems, unreadable, emptyTargets, warnings }, defaults) => {
       const location = locationOf(file, target, `${label}, target ${at + 1}`);
       const mapped = mappedLabels(kept, defaults);
       const text = target.text || mapped.cells.address;
-      if (!text) return warnings.push(`${location}: skipped, because it is empty`);
+      if (!text) {
+        emptyTargets.push(location);
+        return warnings.push(`${location}: skipped, because it is empty`);
+      }
       const job =
         mapped.cells.name ??
         (mapped.labels.find(([name, value]) => name === 'job' && value.trim())?.[1] ||

@@ -165,6 +165,27 @@ describe('a row that cannot be read', () => {
     ).toMatchObject({ code: 1, writes: [], err: expect.stringContaining('placeholder') });
   });
 
+  const targets = (...list) => JSON.stringify([{ targets: ['10.0.0.1:1', ...list] }]);
+
+  test.each(['TBD:1', 'TBD', '', ' ', null, ':1', '0.0.0.0:1', '10.0.0.:1', '#N/A', 'http://TBD/'])(
+    'such as the target %j stops pruning, but no addition',
+    async (target) => {
+      const run = await edit(targets('10.0.0.2:1'), targets(target, '10.0.0.3:1'), '-yes', 'n.json');
+      expect(idsOf(run)).toEqual([1, 2, 3].map((n) => `n-10.0.0.${n}-1`));
+      expect([run.code, run.err]).toEqual([1, expect.stringMatching(/target 2.*nothing is pruned/s)]);
+    },
+  );
+
+  test.each(['nas:1', '', '?'])(
+    'is not the target %j if it replaces nothing, or is confirmed',
+    async (target) => {
+      expect((await edit(targets(), targets(target), '-yes', 'n.json')).code).toBe(0);
+      expect(idsOf(await edit(targets('10.0.0.2:1'), targets(target), '', 'n.json'))).not.toContain(
+        'n-10.0.0.2-1',
+      );
+    },
+  );
+
   test('stops a run that someone confirms', async () => {
     const run = await edit(BEFORE, list(PLAIN, 'n,10.0.0.1,80', 'n,,80', 'n,10.0.0.4,80'), '');
     expect(run).toMatchObject({ code: 1, writes: [] });

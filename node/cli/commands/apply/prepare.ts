@@ -105,6 +105,7 @@ export async function prepare(flags: ApplyFlags, client: ApiClient, io: CliIo): 
     allowsCredentials: flags['allow-credentials'],
     isUnattended,
     unreadable: input.unreadable,
+    emptyTargets: input.emptyTargets,
     validate,
   };
   // Consul has no instances that `apply` manages, but its keys can be pruned.
