@@ -1,9 +1,10 @@
+import { hash } from 'node:crypto';
 import { RE2JS } from 're2js';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Node } from '../../../shared/model/catalog.ts';
 import { withinDeadline } from '../deadline.ts';
 import { compileFilter } from './apply.ts';
-import { compilePattern, interruptible } from './pattern.ts';
+import { compilePattern, interruptible, MAX_SOURCE_LENGTH } from './pattern.ts';
 import { compileGroups } from './template-pattern.ts';
 
 /** The patterns differ, because equal ones are compiled once. */
@@ -16,6 +17,20 @@ test("a filter's patterns are limited together, and many ordinary ones are accep
     'more than 500 regular expressions: join some',
   );
   expect(compileFilter(Node, filterOf('^web-[0-9a-f]{12}$', 100))({ Node: 'web-0123456789ab' })).toBe(true);
+});
+
+test.each([
+  ['names', (hash) => hash.slice(0, 16)],
+  ['FQDNs', (hash) => `${hash.slice(0, 12)}.prod.eu-west.example.com`],
+  ['short names', (hash) => hash.slice(0, 4)],
+])('an alternation of %s may fill the source limit, except in a template', (_, nameOf) => {
+  const nameAt = (at) => nameOf(hash('sha1', String(at)));
+  const count = Math.floor((MAX_SOURCE_LENGTH - 3) / (nameAt(0).replaceAll('.', '..').length + 1));
+  const names = Array.from({ length: count }, (_, at) => nameAt(at));
+  const source = `^(${names.join('|').replaceAll('.', '\\.')})$`;
+  const filter = compileFilter(Node, `Node matches \`${source}\``);
+  expect([filter({ Node: names.at(-1) }), filter({ Node: 'other' })]).toEqual([true, false]);
+  expect(() => compileGroups(source)).toThrow('too large');
 });
 
 test('a pattern that compiles slowly to a small program is refused, unless it is a stored template', () => {

@@ -136,7 +136,7 @@ describe('capture groups', () => {
 });
 
 it('rejects patterns beyond the size limits', () => {
-  for (const pattern of ['()'.repeat(16_000), 'a{1000}'.repeat(6), 'x'.repeat(20_000)])
+  for (const pattern of ['()'.repeat(16_000), 'a{1000}'.repeat(21), 'x'.repeat(20_000)])
     expect(() => compilePattern(pattern)).toThrow('expression too large');
   expect(() => compileGroups('(a)'.repeat(33))).toThrow('expression too large');
   expect(compileGroups('(a*)'.repeat(32))('a'.repeat(1025))).toBeUndefined();

@@ -10,9 +10,9 @@ export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
-/** Limits on one pattern. They allow an alternation of several hundred names. */
+/** Limits on one pattern. A literal or `|` takes one instruction, so every alternation of literals fits. */
 export const MAX_SOURCE_LENGTH = 16_384;
-export const MAX_INSTRUCTIONS = 5000;
+const MAX_INSTRUCTIONS = 20_000;
 /** For the states that matching caches. The library's default is 8 MiB for each of a filter's patterns. */
 const CACHE_BYTES = { base: 16 * 1024, perCharacter: 1024 };
 

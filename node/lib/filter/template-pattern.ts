@@ -2,15 +2,10 @@
 
 import { RE2JS } from 're2js';
 import { withinDeadline } from '../deadline.ts';
-import {
-  interruptible,
-  MAX_INSTRUCTIONS,
-  MAX_SOURCE_LENGTH,
-  PatternError,
-  patternError,
-  tooLarge,
-} from './pattern.ts';
+import { interruptible, MAX_SOURCE_LENGTH, PatternError, patternError, tooLarge } from './pattern.ts';
 
+/** Lower than a filter's, because a template is compiled without a deadline. */
+const MAX_INSTRUCTIONS = 5000;
 /** In the worst case, each input character copies every group. */
 const MAX_GROUPS = 32;
 /** Capture groups are only applied to names, so longer inputs never match. */
