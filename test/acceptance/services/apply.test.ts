@@ -304,6 +304,18 @@ test('the plan shows values and checks, but no password', async () => {
   expect(await apply(typo, 'shown')).toEqual(failure('without a port'));
 });
 
+test('writes no key whose owner marker the token may not write', async () => {
+  const token = await site.token(
+    ['billing/', 'proconsul/owners/billing/']
+      .map((each) => `key_prefix "${each}" { policy = "write" }`)
+      .join('\n'),
+  );
+  const path = file('billing.json', { keys: { 'billing/rate': '1' } });
+  expect(await apply(path, 'bill', `-yes -token=${token}`)).toEqual(failure('Applied 0 of 1'));
+  expect(await apply(path, 'billing', `-yes -token=${token}`)).toEqual(success('1 to add'));
+  expect(await apply(path, 'billing', '-check -prune')).toEqual(success('1 unchanged'));
+});
+
 test('owns keys that it reads by prefix, and does not take unreadable ones for missing', async () => {
   const path = file('tree.json', {
     keys: { tree: Object.fromEntries(Array.from({ length: 200 }, (_, i) => [i, i])) },

@@ -15,9 +15,12 @@ import {
   type Step,
 } from '../../../../shared/apply/plan.ts';
 import { statusOf } from '../../../../shared/apply/registry.ts';
+import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/catalog/transaction-batches.ts';
 import { valueText } from '../../../../shared/client/kv.ts';
+import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { isCredentialName } from '../../../../shared/instances/passwords.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
+import type { TxnError } from '../../../../shared/model/txn.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import type { Change } from '../../../migration/plans/changes.ts';
 import type { Item } from '../../../migration/sources/contents.ts';
@@ -67,7 +70,10 @@ export async function readMarkers(client: ApiClient, owner = ''): Promise<Map<st
   return Map.groupBy(markers, ({ key }) => key);
 }
 
-export function keyOwner({ CreateIndex }: KvEntry, markers: readonly Marker[] = []): string {
+export function keyOwner(
+  { CreateIndex }: Pick<KvEntry, 'CreateIndex'>,
+  markers: readonly Marker[] = [],
+): string {
   return markers.find(({ entry }) => valueText(entry) === String(CreateIndex))?.owner ?? '';
 }
 
@@ -177,26 +183,65 @@ export async function writeKeys(
       if (step)
         failures.set(
           step,
-          change.key === step.name ? reason : `cannot update its owner marker ${change.key}: ${reason}`,
+          change.key === step.name
+            ? reason
+            : `${step.change ? 'applied, but ' : ''}cannot update its owner marker ${change.key}: ${reason}`,
         );
     }
     return batch.filter((step) => !failures.has(step));
   };
   for (let at = 0; at < steps.length && !signal.aborted; at += BATCH_SIZE) {
-    const written = await commit(steps.slice(at, at + BATCH_SIZE), ({ change }) => (change ? [change] : []));
+    const batch = steps.slice(at, at + BATCH_SIZE);
+    for (const [step, reason] of await deniedMarkers(client, batch, owner)) failures.set(step, reason);
+    const written = await commit(
+      batch.filter((step) => !failures.has(step)),
+      ({ change }) => (change ? [change] : []),
+    );
     const added = written.filter(({ action }) => action === 'add').map(({ name }) => name);
     const created = new Map((await readBatch(client, added)).map((entry) => [entry.Key, entry]));
-    for (const done of await commit(written, (step) =>
-      markerChanges(step, step.present ?? created.get(step.name), owner),
-    ))
-      onWritten(done);
+    await commit(written, (step) => markerChanges(step, step.present ?? created.get(step.name), owner));
+    for (const step of written) if (step.change || !failures.has(step)) onWritten(step);
   }
   return [...failures].map(([item, reason]) => ({ item, reason }));
 }
 
+/**
+ * The steps whose keys must stay as they are, because the token may not write their markers. A new key's marker needs
+ * its CreateIndex, so the two cannot share a transaction. One that cannot succeed reports the permissions instead.
+ */
+async function deniedMarkers(
+  client: ApiClient,
+  steps: readonly KeyStep[],
+  owner: string,
+): Promise<Map<KeyStep, string>> {
+  const probes = steps
+    .filter(({ change }) => change)
+    .flatMap((step) =>
+      markerChanges(step, step.present ?? { CreateIndex: 0 }, owner).map(({ key }) => ({ step, key })),
+    );
+  const denied = new Map<KeyStep, string>();
+  for (const batch of batches(probes, ({ key }) => key.length, MAX_TXN_OPERATIONS)) {
+    const body = JSON.stringify(
+      batch.map(({ key }) => ({ KV: { Verb: 'cas', Key: key, Index: Number.MAX_SAFE_INTEGER } })),
+    );
+    // The writes report a refusal of the whole request.
+    const response = await client.send({ method: 'PUT', path: '/v1/txn', body, accept: [403, 409, 413] });
+    if (response.status !== 409) continue;
+    for (const { OpIndex, What } of decodeJsonResponse<{ Errors: TxnError[] }>(response).value.Errors) {
+      const probe = batch[OpIndex];
+      if (probe && /permission denied/i.test(What))
+        denied.set(
+          probe.step,
+          `left unchanged, because its owner marker ${probe.key} cannot be written; check -owner: ${What}`,
+        );
+    }
+  }
+  return denied;
+}
+
 function markerChanges(
   { action, name, markers }: KeyStep,
-  entry: KvEntry | undefined,
+  entry: Pick<KvEntry, 'CreateIndex'> | undefined,
   owner: string,
 ): Change[] {
   const removal = ({ entry }: Marker): Change => changeOf(entry.Key, undefined, entry);
