@@ -30,9 +30,9 @@ import {
   register,
   type Send,
 } from './registry.ts';
-import { type CellProblem, definitionOfRow, type Row, rowId, rowProblems } from './row.ts';
+import { type CellProblem, definitionOfRow, parsePort, type Row, rowId, rowProblems } from './row.ts';
 import { shownId, withDistinctPages, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
-import { endpointKey, placeholderProblem, unclaimed } from './skipped-rows.ts';
+import { endpointKey, placeholderProblem, possibleOrigins, unclaimed } from './skipped-rows.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
 export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
@@ -267,9 +267,10 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
       : input.row.address;
     if (cells.length > 0) return refusal(cells.map(cellText), address);
   } else if (input.isTarget && options.isUnattended) {
+    const { Name, Address = '', Port = 0 } = input.definition;
     const placeholder = placeholderProblem(
-      input.definition.Address ?? '',
-      present ? [present] : context.pruned,
+      Address,
+      present ? [present] : possibleOrigins(Name, Port, context.pruned),
     );
     if (placeholder) return refusal([`: ${placeholder}`]);
   }
@@ -334,10 +335,13 @@ function cellProblems(
             : 'name',
       message: 'without this column, the row fits several instances; add it',
     });
+  // An edit of the address leaves the `id` cell as it is, so a new ID is a new row.
+  const origins =
+    input.fields?.has('id') && row.id !== '' ? [] : possibleOrigins(row.name, parsePort(row.port), pruned);
   const placeholder =
     options.isUnattended &&
     cells.length === 0 &&
-    placeholderProblem(row.address, present ? [present] : pruned);
+    placeholderProblem(row.address, present ? [present] : origins);
   return placeholder ? [{ column: 'address', message: placeholder }] : cells;
 }
 

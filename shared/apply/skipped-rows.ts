@@ -1,5 +1,6 @@
 /** Decides which rows must not be applied because of what is registered, and which instances they keep. */
 
+import { defaultPort } from '../catalog/service-ports.ts';
 import { quoted } from '../instances/passwords.ts';
 import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
@@ -21,7 +22,7 @@ export function endpointKey(definition: ServiceDefinition): string {
 /**
  * `TBD` is a valid host name, so only its effect tells it from `nas`.
  *
- * @param displaced the instances that the row changes, or else those that the run prunes
+ * @param displaced the instance that the row changes, or else its `possibleOrigins`
  */
 export function placeholderProblem(
   address: string,
@@ -36,6 +37,23 @@ export function placeholderProblem(
     real &&
     `${isWord ? quoted(address) : 'a target without a valid address'} may be a placeholder, and would replace ${quoted(shownId(real))}; if it is intended, confirm it in a run without -yes and -every`
   );
+}
+
+/** The pruned instances whose row this one may be, with another address. It would have kept its service or its port. */
+export function* possibleOrigins(
+  name: string,
+  port: number,
+  pruned: Iterable<RegisteredInstance>,
+): Generator<RegisteredInstance> {
+  for (const instance of pruned) {
+    const { Definition } = instance;
+    if (
+      port === 0 ||
+      port === defaultPort(Definition) ||
+      name.toLowerCase() === Definition.Name.toLowerCase()
+    )
+      yield instance;
+  }
 }
 
 /**

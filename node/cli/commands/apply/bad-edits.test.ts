@@ -191,6 +191,18 @@ describe('a row that cannot be read', () => {
     expect(run).toMatchObject({ code: 1, writes: [] });
   });
 
+  test('is not a host with a plain name whose ID, or service and port, differ from those of a removed row', async () => {
+    expect(idsOf(await edit(BEFORE, BEFORE.replace('n,10.0.0.3,80', 'smb,nas,445')))).toEqual([
+      'n-10.0.0.1-80',
+      'n-10.0.0.2-80',
+      'smb-nas-445',
+    ]);
+    const before = list('id,name,address', 'a,n,10.0.0.1', 'b,n,10.0.0.2');
+    expect(idsOf(await edit(before, before.replace('b,n,10.0.0.2', 'c,n,nas')))).toEqual(['a', 'c']);
+    for (const row of ['TBD,TBD,80', 'TBD,TBD,', 'n,TBD,81'])
+      expect(await edit(BEFORE, BEFORE.replace('n,10.0.0.3,80', row))).toMatchObject({ code: 1, writes: [] });
+  });
+
   test('is not a host with a plain name that replaces nothing, or that someone confirms', async () => {
     expect(await edit(BEFORE, `${BEFORE}\nn,nas,80`)).toMatchObject({ code: 0, writes: [{}] });
     expect(idsOf(await edit(BEFORE, BEFORE.replace('10.0.0.3', 'nas'), ''))).toContain('n-nas-80');
