@@ -63,6 +63,13 @@ export interface UnreadableRow {
   readonly address?: string | undefined;
 }
 
+/** A target without text. It declares nothing, but may have replaced a registered one. */
+export interface EmptyTarget {
+  readonly location: string;
+  /** See `netboxDevice`. */
+  readonly device: string;
+}
+
 export interface Input {
   readonly services: readonly ServiceInput[];
   readonly keys: readonly KeyInput[];
@@ -70,8 +77,7 @@ export interface Input {
   readonly problems: readonly string[];
   /** One for each of the problems that concern a single row. */
   readonly unreadable: readonly UnreadableRow[];
-  /** The locations of targets without text. They declare nothing, but may have replaced a registered one. */
-  readonly emptyTargets: readonly string[];
+  readonly emptyTargets: readonly EmptyTarget[];
   /** Warnings about guessed, unread or altered input. */
   readonly warnings: readonly string[];
   /** The rows and sheets that declare nothing, each with its reason: `hosts.csv, rows 3-4: comment`. */

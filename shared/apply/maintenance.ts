@@ -9,11 +9,11 @@ import { remainingMs } from '../model/timed-maintenance.ts';
 import { hasGuard, withGuard } from './maintenance-guard.ts';
 import type { InputPlan, ServiceStep } from './plan.ts';
 import { type RegisteredInstance, readInstances, register, type Send, setMaintenance } from './registry.ts';
-import { shownId } from './scrape-target.ts';
+import { netboxDevice, shownId } from './scrape-target.ts';
 
 /** The names of a machine, whatever its address, strongest first. '' is no evidence. */
 const HOST_NAMES: readonly ((definition: ServiceDefinition) => string)[] = [
-  ({ Meta = {} }) => (Meta.__meta_netbox_id ? `${Meta.__meta_netbox_model} ${Meta.__meta_netbox_id}` : ''),
+  ({ Meta }) => netboxDevice(Meta),
   ({ Meta = {} }) => Meta.hostname?.toLowerCase() ?? '',
 ];
 

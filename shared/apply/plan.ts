@@ -18,7 +18,7 @@ import { unmanagedReason } from '../instances/unmanaged.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import { credentialProblem, isCredential, shownTag, withoutCredentialLabels } from './credentials.ts';
-import type { RowInput, ServiceInput, UnreadableRow } from './input.ts';
+import type { EmptyTarget, RowInput, ServiceInput, UnreadableRow } from './input.ts';
 import { type KeyPolicy, keyWarnings, newKeys, refusedKey } from './key-policy.ts';
 import { withoutGuard } from './maintenance-guard.ts';
 import { withKeptCells, withKeptEndpoints } from './missing-columns.ts';
@@ -32,7 +32,13 @@ import {
 } from './registry.ts';
 import { type CellProblem, definitionOfRow, parsePort, type Row, rowId, rowProblems } from './row.ts';
 import { shownId, withDistinctPages, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
-import { endpointKey, placeholderProblem, possibleOrigins, unclaimed } from './skipped-rows.ts';
+import {
+  emptiedTargets,
+  endpointKey,
+  placeholderProblem,
+  possibleOrigins,
+  unclaimed,
+} from './skipped-rows.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
 export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
@@ -102,8 +108,7 @@ export interface PlanOptions {
   readonly isUnattended?: boolean;
   /** The rows that their readers have refused. */
   readonly unreadable?: readonly UnreadableRow[];
-  /** See `Input.emptyTargets`. */
-  readonly emptyTargets?: readonly string[];
+  readonly emptyTargets?: readonly EmptyTarget[];
   readonly keyPolicy?: KeyPolicy | undefined;
   /** Further validation of a definition that is about to be written. Returns the problem. */
   readonly validate?: (definition: ServiceDefinition) => string | undefined;
@@ -169,12 +174,12 @@ export function planServices(
       else unchanged++;
     }
   }
-  for (const location of options.isUnattended && options.prune && absent.size > 0
-    ? (options.emptyTargets ?? [])
-    : []) {
+  const emptied =
+    options.isUnattended && options.prune ? emptiedTargets(options.emptyTargets ?? [], [...absent]) : [];
+  for (const { location, id } of emptied) {
     problems.push(`${location}: the target is empty, and may stand for an instance; fill it in or remove it`);
     rowProblems++;
-    unreadable.push({});
+    unreadable.push({ id });
   }
   const { missing, isCertain } = unclaimed([...absent], unreadable, (id) => registered.has(id.toLowerCase()));
   for (const instance of options.prune && isCertain ? missing : []) {

@@ -15,6 +15,11 @@ export function targetId(job: string, target: string): string {
   return idPart(`${job}-${hidePasswords(target)}`);
 }
 
+/** Identifies a machine of NetBox by its labels, whatever its name and address. '' for other sources. */
+export function netboxDevice(labels: Readonly<Record<string, string>> = {}): string {
+  return labels.__meta_netbox_id ? `${labels.__meta_netbox_model} ${labels.__meta_netbox_id}` : '';
+}
+
 /** The ID for display. One that is derived from a URL contains its query, and if 0.3.0 derived it, its password. */
 export function shownId({ ID = '', Name, Meta }: ServiceDefinition): string {
   const target = Meta?.[PROBE_TARGET_KEY] ?? '';

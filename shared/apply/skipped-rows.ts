@@ -4,10 +4,10 @@ import { defaultPort } from '../catalog/service-ports.ts';
 import { quoted } from '../instances/passwords.ts';
 import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
-import type { UnreadableRow } from './input.ts';
+import type { EmptyTarget, UnreadableRow } from './input.ts';
 import { idKey, type RegisteredInstance } from './registry.ts';
 import { rowOf } from './row.ts';
-import { NO_HOST, shownId } from './scrape-target.ts';
+import { NO_HOST, netboxDevice, shownId } from './scrape-target.ts';
 import { looksLikeHost } from './tables/content.ts';
 
 /** Equal for two registrations of the same thing. Several pages or scrapes of one port differ. '' without an address. */
@@ -54,6 +54,18 @@ export function* possibleOrigins(
     )
       yield instance;
   }
+}
+
+/** The empty targets that may stand for a missing instance, with its ID if that is known. NetBox allows unnamed devices. */
+export function emptiedTargets(
+  targets: readonly EmptyTarget[],
+  missing: readonly RegisteredInstance[],
+): { location: string; id?: string }[] {
+  const byDevice = Map.groupBy(missing, ({ Definition }) => netboxDevice(Definition.Meta));
+  return targets.flatMap(({ location, device }) => {
+    if (device === '') return missing.length > 0 ? { location } : [];
+    return (byDevice.get(device) ?? []).map((each) => ({ location, id: idKey(each) }));
+  });
 }
 
 /**

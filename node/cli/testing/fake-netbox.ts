@@ -1,5 +1,6 @@
 /** Imitates the device list of netbox-plugin-prometheus-sd 2, which has one target group per device and no pages. */
 
+import { textHash } from '../../../shared/collections/text-hash.ts';
 import { startFakeAgent } from './fake-agent.ts';
 
 export const NETBOX_TOKEN = '0123456789abcdef0123456789abcdef01234567';
@@ -35,6 +36,7 @@ export async function startFakeNetbox(names: readonly (Device | string | null)[]
 function groupOf({ name: target, ip, status = 'active', exporter = 'None', password }: Device) {
   const labels = {
     __meta_netbox_status: status,
+    __meta_netbox_id: String(textHash(target ?? '', 1)),
     __meta_netbox_model: 'Device',
     __meta_netbox_name: target?.replace(/:\d+$/, '') ?? null,
     ...(ip && { __meta_netbox_primary_ip: ip, __meta_netbox_primary_ip4: ip }),

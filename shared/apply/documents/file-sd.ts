@@ -7,7 +7,7 @@ import { ADDRESS_LABEL, storedLabels, targetText } from '../../instances/prometh
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import { NEEDS_SERVICE, nameOfFile } from '../input.ts';
 import { COLUMNS, cellProblem, idPart, parsePort } from '../row.ts';
-import { NO_HOST, targetId } from '../scrape-target.ts';
+import { NO_HOST, netboxDevice, targetId } from '../scrape-target.ts';
 import { withoutPrefixLength } from '../tables/content.ts';
 import { withAddedChecks } from '../tables/read-row.ts';
 import { type DocumentFile, type Entry, type EntryDefaults, locationOf, problemAt } from './entry.ts';
@@ -40,7 +40,7 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
       const mapped = mappedLabels(kept, defaults);
       const text = target.text || mapped.cells.address;
       if (!text) {
-        emptyTargets.push(location);
+        emptyTargets.push({ location, device: netboxDevice(Object.fromEntries(mapped.labels)) });
         return warnings.push(`${location}: skipped, because it is empty`);
       }
       const job =

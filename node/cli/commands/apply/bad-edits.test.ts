@@ -186,6 +186,13 @@ describe('a row that cannot be read', () => {
     },
   );
 
+  test('keeps only its own instance if it is a device of NetBox that loses its name', async () => {
+    const devices = (...names) =>
+      JSON.stringify(names.map((name, at) => ({ targets: [name], labels: { __meta_netbox_id: `${at}` } })));
+    const run = await edit(devices(null, 'h1', 'h2', 'h3'), devices(null, 'h1', null), '-yes', 'n.json');
+    expect([run.code, idsOf(run)]).toEqual([1, ['n-h1', 'n-h2']]);
+  });
+
   test('stops a run that someone confirms', async () => {
     const run = await edit(BEFORE, list(PLAIN, 'n,10.0.0.1,80', 'n,,80', 'n,10.0.0.4,80'), '');
     expect(run).toMatchObject({ code: 1, writes: [] });

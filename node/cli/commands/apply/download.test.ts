@@ -64,12 +64,12 @@ test("reads NetBox's devices with its token, and sends each token only to its ow
 });
 
 test('names the service after the path, and shows neither the query nor the user', async () => {
-  const body = [{ targets: ['a:1', 'a b'] }];
+  const body = [{ targets: ['a1:1', 'a2/b'] }];
   const { address, requests } = await serve({ 'GET /*': { body } });
   const run = (path) =>
     apply(`http://me:example-pw@${address}${path}?key=example-pw#example-pw`, ['-max-remove=2']);
   const [named, unnamed] = [await run('/node.json'), await run('/devices/')];
-  expect(named.ids).toEqual(['node-a-1', 'node-a-b']);
+  expect(named.ids).toEqual(['node-a1-1', 'node-a2-b']);
   expect(unnamed).toMatchObject(refusal('add -service NAME'));
   expect(named.out + named.err + unnamed.err).not.toContain('example-pw');
   expect(requests[0].headers.authorization).toBe(`Basic ${btoa('me:example-pw')}`);

@@ -78,7 +78,7 @@ test('logs each change and warning once, and an unchanged source causes neither 
     '[INFO]  apply: the entries that the token can read match the input: entries=1 changes=1',
   ]);
   expect([pauseMs(), await next(), await next(), registry.writes().length]).toEqual([10_000, [], [], 1]);
-  netbox.names = ['b'];
+  netbox.names = ['b', null];
   expect((await next()).join('\n')).toMatch(/\+ service node-b .*\n.*- service node-a\n.*changes=2$/);
   expect([ids(), await metric('changes_total'), await metric('entries')]).toEqual([['node-b'], 3, 1]);
 });
