@@ -48,7 +48,8 @@ function createRunner(): NonNullable<typeof runner> {
   // The agent loads this library on first use. That is no part of the work, and would not survive an interruption.
   // Its first long pattern also takes three times as long as later ones, which is more than an attempt.
   const names = Array.from({ length: WARM_UP_NAMES }, (_, at) => `${at % 7}-name-${at}-of-host`);
-  compilePattern(`^(${names.join('|')})$`);
+  // Without the repetition, this list would not reach the library.
+  compilePattern(`^(${names.join('|')})+$`);
   return { script: new Script('work()'), context: createContext() };
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { RE2JSCompileException, RE2JSSyntaxException, RE2Set } from 're2js';
+import { compileNameList } from './name-list.ts';
 
 /** `message` is Go's: ``error parsing regexp: missing closing ]: `[` ``. */
 export class PatternError extends Error {
@@ -13,6 +14,8 @@ export class PatternError extends Error {
 /** Limits on one pattern. A literal or `|` takes one instruction, so every alternation of literals fits. */
 export const MAX_SOURCE_LENGTH = 16_384;
 const MAX_INSTRUCTIONS = 20_000;
+/** The library compiles a shorter list of names well within the deadline, and matches it faster. */
+const LONG_LIST_LENGTH = 4096;
 /** For the states that matching caches. The library's default is 8 MiB for each of a filter's patterns. */
 const CACHE_BYTES = { base: 16 * 1024, perCharacter: 1024 };
 
@@ -24,6 +27,9 @@ export interface Pattern {
 
 /** @throws PatternError */
 export function compilePattern(source: string): Pattern {
+  if (source.length > MAX_SOURCE_LENGTH) throw tooLarge(source);
+  const list = source.length > LONG_LIST_LENGTH && compileNameList(source);
+  if (list) return Object.assign(list, { instructions: source.length });
   const set = compiledSet(source);
   const matches = interruptible(
     set,
@@ -64,7 +70,6 @@ export function tooLarge(source: string): PatternError {
 }
 
 function compiledSet(source: string): RE2Set {
-  if (source.length > MAX_SOURCE_LENGTH) throw tooLarge(source);
   // Unlike `RE2JS.compile`, a set builds no one-pass tables for an anchored pattern. They can take 8 MiB and 70 ms.
   const set = new RE2Set(RE2Set.UNANCHORED, 0, CACHE_BYTES.base + CACHE_BYTES.perCharacter * source.length);
   try {

@@ -27,6 +27,7 @@ const KNOWN_PATTERNS = [
   'a{1000}'.repeat(1300),
   '(a?){500}a{400}\\bx',
   '^\\pL{990}$',
+  `(${'.'.repeat(8000)}|a)${'.'.repeat(8000)}x`,
   `${'(a?){500}'.repeat(9)}a{400}\\bx`,
 ];
 const MAX_PATTERN_LENGTH = 16_384;
