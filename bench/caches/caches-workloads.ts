@@ -116,7 +116,7 @@ export const streams: Workload = async (site) => {
     const reader = body.pipeThrough(new TextDecoderStream()).getReader();
     site.cleanup.defer(() => reader.cancel());
     return async (marker: string) => {
-      for (let text = ''; !text.includes(marker); ) {
+      for (let text = ''; !text.includes(marker);) {
         const { done, value } = await reader.read();
         if (done) throw new Error(`a stream ended: ${text}`);
         text += value;
@@ -136,7 +136,7 @@ function afterEachChange(
   let changes = 0;
   return async (durationMs) => {
     const before = changes;
-    for (const endMs = performance.now() + durationMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + durationMs; performance.now() < endMs;) {
       const tag = `change-${changes++}`;
       await cluster.call(server, 'catalog/register', instance(0, tag));
       await read(tag);

@@ -217,7 +217,7 @@ async function propagate(
 }
 
 async function watchFor(output: string, url: string, index: string): Promise<void> {
-  for (let last = { index, text: '' }; !last.text.includes(output); )
+  for (let last = { index, text: '' }; !last.text.includes(output);)
     last = await read(`${url}&index=${last.index}`);
 }
 

@@ -125,7 +125,7 @@ export class Churn {
   }
 
   async #blockUntilEmpty(caller: Caller, path: string, signal: AbortSignal): Promise<void> {
-    for (let index = '0', hasExisted = false; ; ) {
+    for (let index = '0', hasExisted = false; ;) {
       const { body, headers } = await this.#send(caller, 'GET', `${path}?index=${index}`, { signal });
       if ((await body.text()).trim() !== '[]') hasExisted = true;
       else if (hasExisted) return;

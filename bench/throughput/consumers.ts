@@ -92,7 +92,7 @@ async function measurePair(workloads: typeof WORKLOADS, isReversed: boolean): Pr
   for (const { run } of workloads)
     await Promise.all(
       subjects.values().map(async (subject) => {
-        for (let sent = 0; sent < WARM_UP_REQUESTS; ) sent += (await run(subject, 250)).requests;
+        for (let sent = 0; sent < WARM_UP_REQUESTS;) sent += (await run(subject, 250)).requests;
       }),
     );
   cleanup.use(shareOneCore([...subjects.values()].flatMap(pidsOf)));

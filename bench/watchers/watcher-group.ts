@@ -165,7 +165,7 @@ export function quantileOf(ascending: Float64Array, q: number): number {
 /** Resolves once a gateway has this many requests in progress. */
 export async function waitingAtGateway(base: URL, count: number, token = ''): Promise<void> {
   const until = performance.now() + 60_000;
-  for (let waiting = 0; waiting < count; ) {
+  for (let waiting = 0; waiting < count;) {
     if (performance.now() > until) throw new Error(`only ${waiting} of ${count} are waiting`);
     await new Promise((resolve) => setTimeout(resolve, 200));
     const metrics = await (

@@ -15,7 +15,7 @@ export function textStream(pieces: Iterator<string>, clock: Clock): ReadableStre
   return new ReadableStream(
     {
       pull: async (sink) => {
-        for (let text = ''; ; ) {
+        for (let text = ''; ;) {
           if (++count > TURN.pieces || length > TURN.length) {
             await sleep(clock, 0);
             [count, length] = [0, 0];

@@ -109,7 +109,7 @@ class Upload {
   ): Promise<RequestBody | undefined> {
     const contentLength = headerOf(headers, 'content-length');
     const length = contentLength === undefined ? undefined : Number(contentLength);
-    for (let size = 0; size <= limitBytes; ) {
+    for (let size = 0; size <= limitBytes;) {
       const chunk = await this.#next();
       if (chunk === undefined)
         return {
@@ -130,7 +130,7 @@ class Upload {
     this.#isDiscarded = true;
     this.#head = [];
     const deadlineMs = clock.monotonicMs() + MAX_DISCARD_MS;
-    for (let size = 0; size < MAX_DISCARD_BYTES && clock.monotonicMs() < deadlineMs; ) {
+    for (let size = 0; size < MAX_DISCARD_BYTES && clock.monotonicMs() < deadlineMs;) {
       let idle: Timer | undefined;
       const chunk = await new Promise<Uint8Array | undefined>((resolve) => {
         const giveUp = () => resolve(undefined);

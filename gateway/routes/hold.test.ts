@@ -31,7 +31,12 @@ beforeEach(async () => {
   respondToRecheck = (response) => response.end();
   pool.override = (_, { headers, method, url = '' }, response) => {
     if (!url.startsWith(`${RECHECK}?`) || VIRTUAL_HEADER in headers) return false;
-    rechecks.push(`${method} ${url.slice(RECHECK.length)} ${headers['x-consul-token'] ?? ''}`.replace(/ (anonymous)?$/, ''));
+    rechecks.push(
+      `${method} ${url.slice(RECHECK.length)} ${headers['x-consul-token'] ?? ''}`.replace(
+        / (anonymous)?$/,
+        '',
+      ),
+    );
     respondToRecheck(response);
     return true;
   };

@@ -219,7 +219,8 @@ test('a token goes to a configured load balancer once the servers are ejected, a
   pool = new NodePool([url('balancer')], new SeededRandom(1));
   list(['s1', 's2', 'c1'].map((name) => agent(name)));
   for (const name of ['s1', 's2']) pool.note(node(name), 'broken', 0);
-  const confidential = (tried) => pool.pick({ kind: 'any' }, new Set(tried), 0, INFINITE, { isConfidential: true, minLevel: 0 })?.url;
+  const confidential = (tried) =>
+    pool.pick({ kind: 'any' }, new Set(tried), 0, INFINITE, { isConfidential: true, minLevel: 0 })?.url;
   expect(confidential([])).toBe(url('balancer'));
   expect(confidential(pool.nodes().filter(({ name }) => name !== 'c1'))).toBeUndefined();
   expect(pick({ kind: 'any' })).toBe('c1');

@@ -39,7 +39,11 @@ test("callers' tokens reach the client agent behind a configured host name, and 
   const trustedAfter = async (seconds) => {
     for (let i = 0; i < seconds; i++) await env.clock.advanceAsync(1000);
     const tried = new Set();
-    const pick = () => pool.pick({ kind: 'any' }, tried, env.clock.monotonicMs(), Infinity, { isConfidential: true, minLevel: 0 });
+    const pick = () =>
+      pool.pick({ kind: 'any' }, tried, env.clock.monotonicMs(), Infinity, {
+        isConfidential: true,
+        minLevel: 0,
+      });
     for (let node = pick(); node?.isAlive; node = pick()) tried.add(node);
     return [...tried].map(({ name }) => name).sort();
   };

@@ -41,12 +41,7 @@ export interface UpstreamRequest {
  *   gateway had no file descriptor for it.
  */
 export type UpstreamErrorKind =
-  | 'not-sent'
-  | 'broken'
-  | 'timeout'
-  | 'abandoned'
-  | 'over-limit'
-  | 'connection-limit';
+  'not-sent' | 'broken' | 'timeout' | 'abandoned' | 'over-limit' | 'connection-limit';
 
 export class UpstreamError extends Error {
   override readonly name = 'UpstreamError';

@@ -127,7 +127,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     const watch: Watch = { validUntilMs: 0, usedMs: clock.monotonicMs() };
     watches.set(secret, watch);
     try {
-      for (let minIndex = 0; clock.monotonicMs() - watch.usedMs < watchWaitMs; ) {
+      for (let minIndex = 0; clock.monotonicMs() - watch.usedMs < watchWaitMs;) {
         const sentMs = clock.monotonicMs();
         const { meta, value } = await watchToken(secret, { minIndex, waitMs: watchWaitMs });
         const fetchedMs = clock.monotonicMs();

@@ -24,7 +24,7 @@ export async function openSession(
   const { signal } = ended;
   // Stops when aborted or when the session is gone. Callers detect the latter by losing their locks.
   const renew = async () => {
-    for (let waitMs = TTL_MS / 2; ; ) {
+    for (let waitMs = TTL_MS / 2; ;) {
       await pause(clock, waitMs, signal);
       if (signal.aborted) return;
       try {

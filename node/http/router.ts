@@ -111,7 +111,7 @@ export class Router {
   /** Returns 'add-slash' if the path has no route but is a prefix route without its trailing slash. */
   match(path: string, method = 'GET'): RouteMatch {
     let longest: Route | undefined;
-    for (let parent = this.#root, start = 0; ; ) {
+    for (let parent = this.#root, start = 0; ;) {
       const slash = path.indexOf('/', start);
       const segment = childAt(parent, path, start, slash === -1 ? path.length : slash);
       if (segment === undefined) return longest;

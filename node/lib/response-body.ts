@@ -35,7 +35,7 @@ export async function* readJsonLines(
   let parts: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of body) {
-    for (let start = 0; start < chunk.length; ) {
+    for (let start = 0; start < chunk.length;) {
       const newline = chunk.indexOf(NEWLINE, start);
       const end = newline < 0 ? chunk.length : newline;
       parts.push(chunk.subarray(start, end));

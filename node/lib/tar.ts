@@ -95,7 +95,7 @@ export async function* tarFiles(source: AsyncIterable<Uint8Array>): AsyncGenerat
   }
 
   async function* take(length: number): AsyncGenerator<Uint8Array> {
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       if (!(await hasMore())) throw new TarError('unexpected EOF');
       const part = held.subarray(0, left);
       held = held.subarray(part.length);

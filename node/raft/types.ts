@@ -129,8 +129,7 @@ export type RaftEvent =
   | { readonly kind: 'fatal'; readonly error: Error };
 
 export type MembershipChange =
-  | { readonly kind: 'add'; readonly peer: RaftPeer }
-  | { readonly kind: 'remove'; readonly id: NodeId };
+  { readonly kind: 'add'; readonly peer: RaftPeer } | { readonly kind: 'remove'; readonly id: NodeId };
 
 /**
  * One Raft server. Failures are `ConsulError`s: `not-leader` (nothing was appended), `outcome-unknown`

@@ -158,7 +158,7 @@ export class LeaderRoute {
 
   async #runWatch(address: string, signal: AbortSignal): Promise<void> {
     const { backlogMs, env } = this.#options;
-    for (let minIndex = 0; !signal.aborted; ) {
+    for (let minIndex = 0; !signal.aborted;) {
       const startMs = env.clock.monotonicMs();
       const { meta, value } = (await this.#leaderStatus(address, minIndex, signal)) ?? {};
       if (signal.aborted) return;

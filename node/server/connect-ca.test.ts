@@ -206,7 +206,7 @@ test.each([96, -96])(
     const write = vi.fn(backend.write);
     const query = leafQuery({ ...backend, write }, env, 'web');
     const first = await query({});
-    for (const endMs = nowMs + 60_000; nowMs < endMs; )
+    for (const endMs = nowMs + 60_000; nowMs < endMs;)
       expect(await query({ minIndex: 1, waitMs: 50_000 })).toEqual(first);
     expect(write).toHaveBeenCalledTimes(5);
   },

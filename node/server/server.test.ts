@@ -446,7 +446,7 @@ describe('three servers', () => {
     const { term } = leader.server.raft.status();
     starved = leader.name;
     try {
-      for (const endMs = clock.monotonicMs() + 2000; clock.monotonicMs() < endMs; ) {
+      for (const endMs = clock.monotonicMs() + 2000; clock.monotonicMs() < endMs;) {
         await pool.call(leader.server.rpcAddress(), requestOf('read', kvGet.name, { key: 'a' }, STALE));
         await sleep(clock, 10);
       }

@@ -49,7 +49,7 @@ export async function* blockingLoop<Reply, Index, Item>(
     return signal?.aborted ? { index: from } : onReply(reply, from);
   };
   let round: Round<Index, Item> = { index };
-  for (let failures = 0; !signal?.aborted; ) {
+  for (let failures = 0; !signal?.aborted;) {
     try {
       round = await runRound(round.index);
       if (!round.keepsBackoff) failures = 0;

@@ -23,8 +23,7 @@ export interface ConfigSchema<T> {
 }
 
 type Validation<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 interface SchemaIssue {
   readonly message: string;
@@ -255,7 +254,7 @@ class ConfigState<T> {
   }
 
   async *updates(): AsyncGenerator<T, void, void> {
-    for (let seen = 0; !this.#hasEnded; ) {
+    for (let seen = 0; !this.#hasEnded;) {
       const { version = 0 } = this.#current ?? {};
       if (version === seen) await new Promise<void>((resolve) => this.#waiters.add(resolve));
       else yield this.value;

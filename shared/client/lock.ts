@@ -68,7 +68,7 @@ export async function acquireLock(
   // A failing node check would end the session without the holder's knowledge.
   // Callers who cannot read the key see the session's name.
   const request = { Name: 'Lock', TTL: `${ttlMs}ms`, LockDelay: `${lockDelayMs}ms`, NodeChecks: [] };
-  for (let mayRetry = !failsFast; ; ) {
+  for (let mayRetry = !failsFast; ;) {
     signal?.throwIfAborted();
     const lease = new Lease(calls.env.clock, ttlMs);
     try {
@@ -154,7 +154,7 @@ async function hold(
   });
 
   async function acquire(signal: AbortSignal): Promise<number> {
-    for (let index = 0n; ; ) {
+    for (let index = 0n; ;) {
       const read = { consistency: 'consistent', index, waitMs: lease.ttlMs, signal } as const;
       const response = await readEntries<KvEntry>(calls, prefixPath(key), {}, read);
       const [entry] = response.value;
@@ -264,7 +264,7 @@ class Lease {
 
   async keepAlive(sessions: SessionClient, id: string, onError: LockOptions['onError']): Promise<void> {
     const { intervalMs } = this;
-    for (let delayMs = intervalMs; !this.signal.aborted; ) {
+    for (let delayMs = intervalMs; !this.signal.aborted;) {
       this.#timer?.cancel();
       this.#timer = this.#clock.setTimer(this.#remainingMs(), () => this.#expire());
       await pause(this.#clock, delayMs, this.signal);

@@ -152,7 +152,7 @@ export function createTransport(settings: TransportOptions): Transport {
       const { index = 0n, waitMs = MAX_REQUEST_WAIT_MS } = input.options ?? {};
       if (index <= 0n) return failOver(input, readWhole);
       // A longer wait is split into several requests.
-      for (let remainingMs = Math.min(waitMs, MAX_WAIT_MS); ; ) {
+      for (let remainingMs = Math.min(waitMs, MAX_WAIT_MS); ;) {
         const startMs = clock.monotonicMs();
         const options = { ...input.options, waitMs: Math.min(remainingMs, MAX_REQUEST_WAIT_MS) };
         const response = await failOver({ ...input, options }, readWhole);

@@ -23,7 +23,7 @@ export function* envAssignments(
   errorAt: (line: number, problem: string) => Error,
 ): Generator<Assignment> {
   const token = new RegExp(TOKEN, 'uy');
-  for (let line = 1; token.lastIndex < text.length; ) {
+  for (let line = 1; token.lastIndex < text.length;) {
     const match = token.exec(text);
     if (match === null) throw errorAt(line, 'expected NAME=value; quote a value that has several lines');
     const [whole, name, quoted, rest = ''] = match;

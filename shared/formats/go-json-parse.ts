@@ -25,13 +25,7 @@ export class JsonNumber {
 }
 
 export type JsonNode =
-  | null
-  | boolean
-  | string
-  | number
-  | JsonNumber
-  | JsonNode[]
-  | { readonly [key: string]: JsonNode };
+  null | boolean | string | number | JsonNumber | JsonNode[] | { readonly [key: string]: JsonNode };
 
 /** Far deeper than any real definition, and far below the stack limit. */
 export const MAX_DEPTH = 500;

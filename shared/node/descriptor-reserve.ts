@@ -131,7 +131,7 @@ export class DescriptorReserve {
     setImmediate(() => {
       this.#isTrimDue = false;
       const borrowable = this.#ceiling - this.#mark;
-      for (let excess = this.#connections - this.#mark; excess > 0 && this.#closeOne(excess > borrowable); )
+      for (let excess = this.#connections - this.#mark; excess > 0 && this.#closeOne(excess > borrowable);)
         excess--;
     });
   }

@@ -61,7 +61,7 @@ function atomicPieces(text: string): string[] {
   if (Buffer.byteLength(text) <= ATOMIC_BYTES) return [text];
   const bytes = Buffer.from(text);
   const pieces: string[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const fitting = bytes.lastIndexOf('\n', start + ATOMIC_BYTES - 1) + 1;
     const end = fitting > start ? fitting : bytes.indexOf('\n', start) + 1 || bytes.length;
     pieces.push(bytes.toString('utf8', start, end));

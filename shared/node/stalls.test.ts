@@ -22,7 +22,7 @@ const VALUE = Buffer.alloc(400_000);
 const ignore = () => undefined;
 
 async function readBytes(stream, bytes: number): Promise<void> {
-  for (let left = bytes; left > 0; ) {
+  for (let left = bytes; left > 0;) {
     const chunk = stream.read(Math.min(left, stream.readableLength) || 1);
     if (chunk === null) await once(stream, 'readable');
     else left -= chunk.length;

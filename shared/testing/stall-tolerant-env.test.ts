@@ -6,7 +6,7 @@ import { stallTolerantEnv } from './stall-tolerant-env.ts';
 
 /** Blocks the event loop, as if the process were starved of CPU. */
 function stall(ms: number): void {
-  for (const startMs = performance.now(); performance.now() - startMs < ms; );
+  for (const startMs = performance.now(); performance.now() - startMs < ms;);
 }
 
 test('follows real time and fires timers in order', async () => {

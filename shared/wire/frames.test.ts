@@ -100,7 +100,7 @@ describe('frames', () => {
     for (let round = 0; round < 200; round++) {
       const { lines, reader } = transcript();
       const bytes = written(writeOneOfEach);
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const size = 1 + Math.floor(random.next() ** 4 * 6000);
         reader.push(bytes.subarray(at, at + size));
         at += size;

@@ -171,7 +171,7 @@ describe('blocking queries', () => {
     pool.cluster.put('k', 'old');
     const target = `/v1/kv/k?index=${pool.cluster.index}&wait=30s`;
     const waiting = Array.from({ length: 40 }, () => get(target));
-    for (let inFlight = 0; inFlight < 40; ) {
+    for (let inFlight = 0; inFlight < 40;) {
       const metrics = await (await get('/metrics')).text();
       inFlight = Number(/^proconsul_gateway_in_flight (\d+)$/m.exec(metrics)?.[1]);
     }

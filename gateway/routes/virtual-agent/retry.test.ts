@@ -16,10 +16,7 @@ const retryOperation = (env, request, attempt) =>
 test('a write is repeated if there was no leader to commit it', async () => {
   const env = simulatedEnv(1);
   const request = { ...internalRead('/', []), kind: kindOf('PUT', '/v1/agent/check/register') };
-  const responses = [
-    textResponse(500, 'rpc error making call: No cluster leader'),
-    textResponse(200, ''),
-  ];
+  const responses = [textResponse(500, 'rpc error making call: No cluster leader'), textResponse(200, '')];
   const outcome = retryOperation(env, request, async () => responses.shift());
   await env.clock.advanceAsync(1000);
   expect((await outcome).response.status).toBe(200);

@@ -27,7 +27,7 @@ function reader(answer: UpstreamResponse) {
   const comments: string[] = [];
   let isOver = false;
   const pump = (async () => {
-    for (let text = ''; ; ) {
+    for (let text = ''; ;) {
       const { done, value } = await chunks.read();
       if (done) break;
       text += decoder.decode(value);

@@ -6,8 +6,7 @@ import { readToken } from './acl.ts';
 import { type AclEdit, type AclKind, applyEdit, isSameContent } from './acl-edit.ts';
 
 export type SaveResult =
-  | { readonly kind: 'saved'; readonly id: string }
-  | { readonly kind: 'conflict'; readonly theirs: Fields };
+  { readonly kind: 'saved'; readonly id: string } | { readonly kind: 'conflict'; readonly theirs: Fields };
 
 /** A token's index also changes without an edit, when the leader corrects its dates. */
 const MAX_ATTEMPTS = 3;

@@ -42,7 +42,7 @@ export function hunksBetween(before: string, after: string): Line[][] | undefine
 /** Highlights the changed characters in lines that were replaced one for one. */
 function withMarks(lines: readonly Line[]): Line[] {
   const marked = [...lines];
-  for (let start = 0; start < lines.length; ) {
+  for (let start = 0; start < lines.length;) {
     const old = runLength(lines, start, '-');
     const now = runLength(lines, start + old, '+');
     for (let i = start; old === now && i < start + old; i++) {

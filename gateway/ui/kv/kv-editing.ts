@@ -15,8 +15,7 @@ export interface Draft {
 }
 
 export type CheckedDraft =
-  | { readonly bytes: Uint8Array<ArrayBuffer>; readonly flags: string }
-  | { readonly problem: string };
+  { readonly bytes: Uint8Array<ArrayBuffer>; readonly flags: string } | { readonly problem: string };
 
 export interface Stored {
   /** Its ModifyIndex is the check-and-set index for writes, and 0 if the key does not exist. */

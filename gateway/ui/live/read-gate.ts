@@ -89,7 +89,7 @@ export class ReadGate {
     const { call, clock } = this.#options;
     const { path, withoutLeader = DISPLAY_ONLY.test(path) ? 'stale' : 'wait' } = request;
     const deadlineMs = clock.monotonicMs() + (withoutLeader === 'wait' ? ELECTION_MS : 0);
-    for (let isFirst = true; ; ) {
+    for (let isFirst = true; ;) {
       request.signal?.throwIfAborted();
       // A blocking query that started over would be overdue before its wait time ends.
       const query = isFirst ? { ...request.query } : { ...request.query, index: undefined, wait: undefined };

@@ -165,7 +165,7 @@ export class Session {
   async #awaitRenewal(visit: Visit, account: Account): Promise<void> {
     const { callWith, clock } = this.#options;
     const { state } = this;
-    for (const endMs = clock.monotonicMs() + RENEWAL_MS; clock.monotonicMs() < endMs; ) {
+    for (const endMs = clock.monotonicMs() + RENEWAL_MS; clock.monotonicMs() < endMs;) {
       await sleep(clock, RECHECK_MS);
       const isBack = this.state === state && (await isValid(callWith(visit.token)));
       if (this.state !== state) return;

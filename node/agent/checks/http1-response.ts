@@ -63,7 +63,7 @@ export class Http1ResponseParser {
    * @throws Error if the head is malformed or too large
    */
   push(bytes: Buffer): boolean {
-    for (let at = 0; at < bytes.length && this.#state !== 'done'; )
+    for (let at = 0; at < bytes.length && this.#state !== 'done';)
       at = this.#remaining > 0 ? this.#readBody(bytes, at) : this.#readLine(bytes, at);
     return this.#state === 'done';
   }

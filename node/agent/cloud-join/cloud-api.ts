@@ -90,7 +90,7 @@ export async function fetchAllPages<T>(
   next: (page: T) => string,
 ): Promise<T[]> {
   const pages: T[] = [];
-  for (let token = ''; pages.length < MAX_PAGES; ) {
+  for (let token = ''; pages.length < MAX_PAGES;) {
     const page = await fetchPage(token);
     pages.push(page);
     token = next(page);

@@ -261,7 +261,7 @@ async function writeLog(directory: string, { recovery, restored }: Retained): Pr
     ]);
     if (snapshot !== undefined)
       await wal.append([{ kind: 'reset', index: snapshot.index, term: snapshot.term }]);
-    for (let next = (snapshot?.index ?? 0) + 1; next <= log.lastIndex; ) {
+    for (let next = (snapshot?.index ?? 0) + 1; next <= log.lastIndex;) {
       const entries = log.from(next, BATCH_ENTRIES, DEFAULTS.segmentBytes);
       await wal.append([{ kind: 'entries', entries }]);
       next += entries.length;

@@ -50,7 +50,7 @@ export class BroadcastQueue {
     const taken: Queued[] = [];
     let used = 0;
     for (const tier of this.#tiers) {
-      for (let at = firstFitting(tier, limit - used - overhead); at < tier.length; ) {
+      for (let at = firstFitting(tier, limit - used - overhead); at < tier.length;) {
         const item = tier[at];
         if (item === undefined) break;
         tier.splice(at, 1);

@@ -65,7 +65,7 @@ export class NodeTable {
     isWanted: (node: SwimNode) => boolean,
     isForgotten: (node: SwimNode) => boolean,
   ): SwimNode | undefined {
-    for (let checked = 0; checked <= this.#order.length; ) {
+    for (let checked = 0; checked <= this.#order.length;) {
       if (this.#next >= this.#order.length) {
         this.#endRound(isForgotten);
         checked += 1;

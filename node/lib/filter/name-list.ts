@@ -59,7 +59,7 @@ function insert(root: Trie, alternatives: string): Trie[] {
 /** Advances all partial matches together, so each character visits a node at most once. */
 function reaches(root: Trie, goal: Trie | undefined, text: string): boolean {
   let nodes = new Set<Trie>();
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const point = text.codePointAt(at);
     const following = new Set<Trie>();
     const follow = (node: Trie, edge: number, into: Set<Trie>): void => {

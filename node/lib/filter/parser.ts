@@ -1,14 +1,7 @@
 /** Parses filter expressions: `ServiceTags contains eu and not (Meta.env == dev or ServicePort == 80)`. */
 
 export type Operator =
-  | 'Equal'
-  | 'Not Equal'
-  | 'Is Empty'
-  | 'Is Not Empty'
-  | 'In'
-  | 'Not In'
-  | 'Matches'
-  | 'Not Matches';
+  'Equal' | 'Not Equal' | 'Is Empty' | 'Is Not Empty' | 'In' | 'Not In' | 'Matches' | 'Not Matches';
 
 export interface Match {
   readonly kind: 'match';
@@ -103,7 +96,7 @@ class Parser {
    */
   #chain(keyword: 'and' | 'or', operand: () => Expression | undefined): Expression | undefined {
     const operands: Expression[] = [];
-    for (let next = operand(); next !== undefined; ) {
+    for (let next = operand(); next !== undefined;) {
       operands.push(next);
       next = this.#try(() => (this.#words(keyword) ? operand() : undefined));
     }
@@ -179,7 +172,7 @@ class Parser {
 
   #selector(): string[] | undefined {
     const path: string[] = [];
-    for (let next = this.#identifier(); next !== undefined; ) {
+    for (let next = this.#identifier(); next !== undefined;) {
       path.push(next);
       next = this.#try(() => (this.#literal('.') ? this.#identifier() : undefined)) ?? this.#index();
     }

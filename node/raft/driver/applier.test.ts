@@ -33,7 +33,7 @@ it('yields after its time slice, even in the middle of an entry', () => {
     asIndex(0),
   );
   const runs: (readonly [applied: number, tookMs: number])[] = [];
-  for (let isMore = true; isMore; ) {
+  for (let isMore = true; isMore;) {
     const startMs = nowMs;
     isMore = applier.run(core);
     runs.push([applier.appliedIndex, nowMs - startMs]);

@@ -72,7 +72,7 @@ export function* parseSegment(
     return;
   }
   let isIntact = true;
-  for (let offset = SEGMENT_HEADER_BYTES; offset < bytes.length; ) {
+  for (let offset = SEGMENT_HEADER_BYTES; offset < bytes.length;) {
     const payload = framePayload(bytes, offset);
     if (payload !== undefined) {
       const end = offset + FRAME_HEADER_BYTES + payload.length;
@@ -129,7 +129,7 @@ function mayBeTorn(bytes: Uint8Array, offset: number): boolean {
 
 /** Whether a sector overlapping `start`…`end` is all zeros, ignoring bytes before `start`. */
 function hasZeroSector(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const next = Math.min(bytes.length, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES);
     if (bytes.subarray(at, next).every((byte) => byte === 0)) return true;
     at = next;

@@ -26,7 +26,7 @@ export function* writeFrames(frames: Iterable<Uint8Array>): Generator<Uint8Array
       scratch.set(frame);
     }
     for (const bytes of [header, fits ? frame : scratch.subarray(0, frame.length)]) {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const count = Math.min(CHUNK_BYTES - filled, bytes.length - at);
         chunk.set(bytes.subarray(at, at + count), filled);
         filled += count;

@@ -26,12 +26,7 @@ export type Storage = 'storable' | 'no-store';
  * - `no-key`: nothing.
  */
 export type Idempotency =
-  | 'read-only'
-  | 'idempotent'
-  | 'key'
-  | 'idempotent-with-key'
-  | 'floating-key'
-  | 'no-key';
+  'read-only' | 'idempotent' | 'key' | 'idempotent-with-key' | 'floating-key' | 'no-key';
 
 /** Where a gateway sends a `/v1/agent/*` request that names no agent. See docs/gateway/virtual-agent.md. */
 export type Routing =

@@ -117,7 +117,7 @@ export class QueryQueues<Query extends QueuedQuery> {
   }
 
   #serveFrom(client: string, queue: Queue<Query>, count: number, nowMs: number): void {
-    for (let served = 0; served < count && !this.#handler.isBacklogged?.(client); ) {
+    for (let served = 0; served < count && !this.#handler.isBacklogged?.(client);) {
       const entry = queue.entries.shift();
       if (entry === undefined) return;
       const bytes = entry.query.message.length + ENTRY_BYTES;

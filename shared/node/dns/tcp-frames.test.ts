@@ -10,7 +10,7 @@ it('reassembles messages regardless of chunk boundaries', () => {
   const stream = messages.flatMap((message) => [...framePrefix(message.length), ...message]);
   const reader = new FrameReader();
   const read: string[] = [];
-  for (let at = 0; at < stream.length; ) {
+  for (let at = 0; at < stream.length;) {
     const size = 1 + (random.nextUint32() % (random.next() < 0.5 ? 3 : 5000));
     reader.push(Uint8Array.from(stream.slice(at, at + size)));
     at += size;

@@ -78,7 +78,7 @@ class Contender {
   /** Keeps the lock until it is told to stop. */
   async hold(): Promise<void> {
     if (!(await this.#acquire())) return;
-    for (let index = '0'; !isToldToStop(); ) {
+    for (let index = '0'; !isToldToStop();) {
       try {
         const { headers, status, text } = await request(this.#url(`${LOCK}?index=${index}&wait=500ms`), {
           token,

@@ -262,7 +262,7 @@ function watchPassing(clusters: readonly LocalCluster[], services: readonly stri
   const { signal } = end;
   async function follow(cluster: LocalCluster, service: string): Promise<void> {
     const [{ url }, token] = [await cluster.leader(), cluster.token];
-    for (let index = '0'; !signal.aborted; ) {
+    for (let index = '0'; !signal.aborted;) {
       const path = `${url}/v1/health/service/${service}?passing&wait=1m&index=${index}`;
       const { headers, status, text } = await request(path, { token, signal });
       if (status !== 200) throw new Error(`${path}: ${status} ${text}`);

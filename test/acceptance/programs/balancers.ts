@@ -61,7 +61,7 @@ await runScenario(['DNS for load balancers', 'HAProxy', 'nginx', 'dnsmasq'], 3, 
   const failover = killLeader().finally(() => {
     isOver = true;
   });
-  for (let isLastRound = false; !isLastRound; ) {
+  for (let isLastRound = false; !isLastRound;) {
     isLastRound = isOver;
     for (const port of PORTS) assert.deepEqual(await reached(port), addresses(1, 50), `port ${port}`);
     await pace(250);

@@ -123,7 +123,7 @@ for (const kind of ['Proconsul', 'Consul'])
         const next = () => read(`passing&index=${reply.headers.get('x-consul-index')}&wait=10m`);
         const waiting = next();
         await setStatus('c', 'passing');
-        for (reply = await waiting; idsIn(reply).length === 2; ) reply = await next();
+        for (reply = await waiting; idsIn(reply).length === 2;) reply = await next();
         expect(idsIn(reply)).toEqual(['a', 'c', 'd']);
       });
 
@@ -146,7 +146,7 @@ for (const kind of ['Proconsul', 'Consul'])
           const next = () => send(`${query}&index=${reply.headers.get('x-consul-index')}&wait=10m`);
           const waiting = next();
           await register('moved-1', ['x', 'y']);
-          for (reply = await waiting; !reply.text.includes('moved'); ) reply = await next();
+          for (reply = await waiting; !reply.text.includes('moved');) reply = await next();
           expect(Object.keys(JSON.parse(reply.text))).toEqual(['moved']);
         },
       );

@@ -74,7 +74,7 @@ function watch(name: string) {
   const seen: string[] = [];
   const controller = new AbortController();
   const run = async () => {
-    for (let index = '0'; !controller.signal.aborted; ) {
+    for (let index = '0'; !controller.signal.aborted;) {
       const url = `${gateway}/v1/health/service/${name}?passing&wait=10s&index=${index}`;
       const response = await fetch(url, { signal: controller.signal });
       const entries = (await response.json()) as Entry[];

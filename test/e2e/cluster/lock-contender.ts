@@ -72,7 +72,7 @@ class Contender {
       () => void this.#send('PUT', `/v1/session/renew/${this.#session}`),
       RENEWAL_MS,
     );
-    for (let done = 0; done < sections; ) if (await this.#turn()) done++;
+    for (let done = 0; done < sections;) if (await this.#turn()) done++;
     clearInterval(renewal);
     await this.#send('PUT', `/v1/session/destroy/${this.#session}`);
     await this.#connections.close();

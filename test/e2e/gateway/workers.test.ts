@@ -74,7 +74,7 @@ test('serves watch streams and Prometheus targets without shared state', async (
   const reader = (stream.body ?? new ReadableStream<Uint8Array>()).getReader();
   const decoder = new TextDecoder();
   const until = async (part: string) => {
-    for (let text = ''; !text.includes(part); ) {
+    for (let text = ''; !text.includes(part);) {
       const { done, value } = await reader.read();
       if (done) throw new Error(`ended before ${part}: ${text}`);
       text += decoder.decode(value, { stream: true });

@@ -151,7 +151,7 @@ registerHooks({
 /** Returns the spans of a linear trace as `service: name`, from the root down. */
 function chainOf(spans: readonly CollectedSpan[], rootParent: string): string[] {
   const chain: string[] = [];
-  for (let parent = rootParent; chain.length <= spans.length; ) {
+  for (let parent = rootParent; chain.length <= spans.length;) {
     const children = spans.filter(({ parentSpanId }) => parentSpanId === parent);
     const [child] = children;
     if (child === undefined) break;

@@ -109,7 +109,7 @@ export class Oracle {
   ): Promise<Mismatch | undefined> {
     // A report that arrives between the reader's request and a later expected one would go unnoticed.
     if (this.#deployment.patienceMs > 0 && FROM_REPORTS.test(reader.subject.read.target)) await first;
-    for (let before = first; ; ) {
+    for (let before = first; ;) {
       if (lagMs > 0) await sleep(this.#deployment.clock, lagMs);
       const answers = await Promise.all(
         Array.from({ length: reader.subject.isFrequent ? BURST : 1 }, reader.observe),

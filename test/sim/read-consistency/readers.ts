@@ -132,7 +132,7 @@ function continuously({ deployment, signal }: Route, session: Session): () => Pr
 
 function block(route: Route, target: string): Session {
   return async (report) => {
-    for (let index = 0; !route.signal.aborted; ) {
+    for (let index = 0; !route.signal.aborted;) {
       const response = await buffered(
         send(route, index === 0 ? target : withParameter(target, `index=${index}&wait=${WAIT}`)),
       );

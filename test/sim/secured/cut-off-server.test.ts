@@ -65,7 +65,7 @@ test('blocking queries that wait at the follower move to another server', () =>
     const { change, untilNoticed } = await setUp(cluster, 0);
     const changed = new Set<string>();
     const watch = async (name: string) => {
-      for (let index = '0'; !changed.has(name); ) {
+      for (let index = '0'; !changed.has(name);) {
         const { headers, text } = await cluster.call('GET', `catalog/service/${name}?stale&index=${index}`);
         index = headerOf(headers, 'x-consul-index') ?? '0';
         if (text.includes('"ServicePort":2')) changed.add(name);

@@ -81,7 +81,7 @@ test('every change to a followable read ends its blocking query', { tags: ['long
     const followed = new Map<string, string>();
     const changed = new Set<string>();
     const follow = async (target: string): Promise<never> => {
-      for (let index = '0'; ; ) {
+      for (let index = '0'; ;) {
         const { headers, text } = await cluster.call('GET', `${target}index=${index}&wait=10m`, { via });
         if (followed.has(target) && followed.get(target) !== text) changed.add(target);
         followed.set(target, text);

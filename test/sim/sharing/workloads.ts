@@ -48,7 +48,7 @@ export function generateWorkload(seed: number): Workload {
     const address = hasProxy && program > 0 ? 'proxy' : `host ${program}`;
     const [usual, rare] = [pick(Object.values(OPERATIONS)), pick(Object.values(OPERATIONS))];
     const [rareShare, burst] = [pick([0, 0.05, 0.1, 0.5]), pick([1, 1, 20, 300])];
-    for (let atMs = 500 * random.next(); atMs < DURATION_MS; ) {
+    for (let atMs = 500 * random.next(); atMs < DURATION_MS;) {
       const sent = Array.from({ length: burst }, () => (random.next() < rareShare ? rare : usual));
       requests.push(...sent.map((operation) => ({ ...operation, atMs, address })));
       const busyMs = sent.reduce((sum, each) => sum + costMs(each), 0);
