@@ -23,6 +23,7 @@ import {
 } from '../../rpc/endpoints.ts';
 import { record } from '../../state/history/history.ts';
 import { recentChanges } from '../../state/history/history-queries.ts';
+import { levelRaised } from '../level-gate.ts';
 import { Harness, readHandler, streamOf } from '../testing/harness.ts';
 import {
   check,
@@ -146,6 +147,21 @@ describe('the history', () => {
       'health n2 web-1 alive created critical',
       'service n2 web-1 changed n1 n2 Port',
     ]);
+  });
+
+  it.each([
+    [10, 'Tags, Meta'],
+    [11, 'Tags'],
+  ])('at level %i, a move with new tags and an empty Meta lists %s', (level, detail) => {
+    harness.apply(levelRaised({ level }));
+    for (const [node, more] of [
+      ['n1', { Meta: null }],
+      ['n2', { Meta: {}, Tags: ['a'] }],
+    ] as const) {
+      const parts = [floatingPart(service('web-1', 'web', more), [])];
+      harness.write(floatingRegister, { node: registration(node), parts, replaceChecks: true });
+    }
+    expect(words({ kinds: ['service'] })[0]).toBe(`service n2 web-1 changed n1 n2 ${detail}`);
   });
 
   it('records lock changes with their session', () => {

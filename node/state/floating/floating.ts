@@ -43,7 +43,7 @@ import { noteReclaim } from '../cluster/ancestors.ts';
 import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, nameKey } from '../collections/byte-text.ts';
 import { intern, internDeep, internLike } from '../collections/interning.ts';
-import { changedFields, record as recordHistory } from '../history/history.ts';
+import { changedContent, record as recordHistory } from '../history/history.ts';
 import { replacementFields } from '../history/replacements.ts';
 import type { FloatingRecord, InstanceRecord, Origin } from '../records.ts';
 import { isImported, setImported, setSuccessor } from '../table-indexes.ts';
@@ -423,7 +423,11 @@ function recordMove(
   before: InstanceRecord,
   { service, checks }: InstanceRecord,
 ): void {
-  const Detail = changedFields({ ...before.service, CreateIndex: service.CreateIndex }, service);
+  const Detail = changedContent(
+    change.tables,
+    { ...before.service, CreateIndex: service.CreateIndex },
+    service,
+  );
   const { ID: ServiceID, Service } = service;
   recordHistory(change, 'service', 'changed', {
     Node,
