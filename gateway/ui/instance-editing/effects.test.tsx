@@ -81,6 +81,19 @@ test("a scrape configuration has the list's filter, and counts its targets", asy
   expect(page.text()).toContain('finds no targets');
 });
 
+test.each([
+  ['tag:canary', ['canary', 'db'], 'tag=canary'],
+  ['tag:"canary"', ['canary', 'canary-2'], 'tag=canary'],
+  ['tag:canary', ['canary', 'canary-2'], 'omitted=tag%3Acanary'],
+  ['tag:CANARY', ['canary'], 'omitted=tag%3ACANARY'],
+])('a scrape configuration takes %s only if it selects the same of %j', async (filter, tags, expected) => {
+  const page = await list(
+    tags.map((tag) => instanceOf({ ID: tag, Tags: [tag] })),
+    `filter=${filter}`,
+  );
+  expect(page.links()[0].split('?')[1]).toBe(expected);
+});
+
 async function nodePage(Status) {
   const page = await showPage(<NodePage parts={['a1']} />);
   const Services = ['x', 'y', 'z'].map((ID) => ({ ID, Service: 'web' }));

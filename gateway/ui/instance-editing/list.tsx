@@ -50,12 +50,16 @@ export function InstanceList() {
   const isSelected = useSelection();
   const ticks = useTicks(instances.value);
   const service = query.get('service');
+  const scrape = scrapeParameters(
+    query,
+    (instances.value ?? []).filter(({ Definition }) => !service || Definition.Name === service),
+  );
   const forService = service ? `?service=${encodeURIComponent(service)}` : '';
   return (
     <>
       <PageHead title="Instances">
         <div class="actions">
-          <a class="button" href={`${href('instances', 'prometheus')}?${scrapeParameters(query)}`}>
+          <a class="button" href={`${href('instances', 'prometheus')}?${scrape}`}>
             Scrape configuration
           </a>
           <IfAllowed to={writingAny('service')}>

@@ -1,7 +1,8 @@
 /** Generates a Prometheus job that scrapes or probes the registered instances. */
 
+import type { RegisteredInstance } from '../../../shared/apply/registry.ts';
 import { formatTags, parseTags } from '../../../shared/apply/row.ts';
-import { filterWords } from '../../../shared/formats/word-filter.ts';
+import { type FilterWord, filterWords, matchesWord } from '../../../shared/formats/word-filter.ts';
 import { PROBE_TARGET_KEY } from '../../../shared/instances/prometheus-target.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 import { useHasAcls } from '../acl/acl.ts';
@@ -27,12 +28,15 @@ type Setting = keyof typeof DEFAULTS;
 const META = 'meta.';
 
 /** Translates the filters of the list of instances. `omitted` names those that Prometheus cannot apply. */
-export function scrapeParameters(list: URLSearchParams): URLSearchParams {
+export function scrapeParameters(
+  list: URLSearchParams,
+  instances: readonly RegisteredInstance[],
+): URLSearchParams {
   const parameters = new URLSearchParams(
     [...list].filter(([name, value]) => value && (name === 'service' || name.startsWith(META))),
   );
   const words = filterWords(list.get('filter') ?? '');
-  const tags = words.filter(({ field, value }) => field === 'tag' && value !== '');
+  const tags = words.filter((word) => selectsOneTag(word, instances));
   const omitted = [
     ...words.filter((word) => !tags.includes(word)).map(({ text }) => text),
     ...(list.get('status') ? [`status:${list.get('status')}`] : []),
@@ -41,6 +45,15 @@ export function scrapeParameters(list: URLSearchParams): URLSearchParams {
   if (tags.length > 0) parameters.set('tag', formatTags(tags.map(({ value }) => value)));
   if (omitted.length > 0) parameters.set('omitted', omitted.join(' '));
   return parameters;
+}
+
+/** Prometheus compares whole tags, while the list also matches part of a tag, in any case. */
+function selectsOneTag(word: FilterWord, instances: readonly RegisteredInstance[]): boolean {
+  if (word.field !== 'tag' || word.value === '') return false;
+  return instances.every(({ Definition }) => {
+    const tag = Definition.Tags ?? [];
+    return matchesWord(word, { tag }) === tag.includes(word.value);
+  });
 }
 
 export function ScrapeConfigPage() {
@@ -112,8 +125,8 @@ export function ScrapeConfigPage() {
         )}
         {query.get('omitted') && (
           <p class="note warning">
-            The job does not have the list's filter “{query.get('omitted')}”. It can select by service, tags
-            and Meta.
+            The job does not have the list's filter “{query.get('omitted')}”. It can select by service, whole
+            tags and Meta.
           </p>
         )}
         <TargetCount setting={setting} meta={meta} />
