@@ -134,6 +134,7 @@ const MAY_WAIT = [
   'test/timing.ts',
   'test/e2e/cluster/lock-contender.ts',
   'test/fuzz/costly/turn-probe.ts',
+  'test/acceptance/programs/instance-ids.ts',
 ];
 /** Files that may use the real clock. */
 const MAY_USE_CLOCK = ['shared/env.ts', 'tsup.config.ts'];

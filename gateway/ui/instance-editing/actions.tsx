@@ -104,7 +104,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
       {asked === 'end' && (
         <Confirmation
           title={`End the maintenance of ${pluralize(inMaintenance.length, 'instance')}?`}
-          text={`They are in maintenance for ${reasonsOf(inMaintenance)}.`}
+          text={`${inMaintenance.length === 1 ? 'It is' : 'They are'} in maintenance for ${reasonsOf(inMaintenance)}.`}
           verb="End maintenance"
           act={() => void maintain(false, '')}
           close={() => ask(undefined)}

@@ -180,7 +180,12 @@ function MergedChanges({ plan: { candidates } }: { plan: UndoPlan }) {
       {label}
     </a>
   );
-  const place = shown === '1' ? 'all of them' : shown === `${last}` ? 'the last one' : 'an earlier one';
+  const place =
+    shown === '1'
+      ? 'all that can be undone together'
+      : shown === `${last}`
+        ? 'the last one'
+        : 'an earlier one';
   return (
     <div class="note">
       <p>

@@ -6,13 +6,13 @@ import { compileNameList } from './name-list.ts';
 const joined = (items, maxLength) =>
   fc.array(fc.constantFrom(...items), { maxLength }).map((parts) => parts.join(''));
 
-test('a list of names matches what it does in the library', () => {
+test('a list of names matches what it does in the library', async () => {
   const atoms = joined(String.raw`a a K s - . ^ $ | | \. \| \\ \_ \$ é 😀 * \d`.split(' '), 4);
   const source = fc
     .tuple(fc.constantFrom('', '(?i)'), atoms, fc.constantFrom('', '(', '(?:'), atoms, atoms)
     .map(([flags, prefix, open, names, suffix]) => flags + prefix + open + names + (open && ')') + suffix);
   let lists = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(source, joined([...'aaAkKsſ\u212a-.|\\_$é😀\n'], 4), (pattern, text) => {
       const matches = compileNameList(pattern);
       if (matches === undefined) return;

@@ -39,7 +39,7 @@ test.each([
   expect(levelOfRelease(version)).toBe(level);
 });
 
-test.each(['0.11.0', '12.0.0', 'dev'])('release %s lacks nothing', (version) => {
+test.each(['0.12.0', '12.0.0', 'dev'])('release %s lacks nothing', (version) => {
   const backend = { ...PROCONSUL, level: levelOfRelease(version) };
   expect(Object.values(REQUIREMENTS).filter((needed) => lacks(backend, needed))).toEqual([]);
 });
