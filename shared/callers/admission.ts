@@ -57,15 +57,22 @@ export class CallerState extends Flow {
   }
 
   get bodyLimits(): BodyLimits {
-    return this.open - this.watchers < LIGHT_CALLER_REQUESTS ? LIGHT_CALLER_BODIES : HEAVY_CALLER_BODIES;
+    // A light caller's largest bodies must leave half of a small budget.
+    const requests = Math.min(LIGHT_CALLER_REQUESTS, ledger.uploadBudgetBytes / 2 / UPLOAD_BYTES.max);
+    return this.open - this.watchers < requests ? LIGHT_CALLER_BODIES : HEAVY_CALLER_BODIES;
   }
 
   /** Whether its next request leaves room in the memory for light callers. The caller responds with 503 if not. */
   admits({ isWatcher, bodyBytes = 0 }: Arrival): boolean {
     const fits = isWatcher
       ? ledger.fitsWatch(this.open < LIGHT_CALLER_REQUESTS)
-      : bodyBytes < UPLOAD_BYTES.min || this.uploadBytes < MAX_UPLOAD_BYTES || ledger.fitsUpload();
+      : bodyBytes < UPLOAD_BYTES.min || this.#hasFewUploads() || ledger.fitsUpload();
     return fits || (ledger.refuse(true) ?? false);
+  }
+
+  /** Under a small budget, uploads wait before they reach `MAX_UPLOAD_BYTES`. */
+  #hasFewUploads(): boolean {
+    return this.uploadBytes < MAX_UPLOAD_BYTES && this.waitingUploads < LIGHT_CALLER_REQUESTS;
   }
 
   override onDelayed(requests = 1): void {
