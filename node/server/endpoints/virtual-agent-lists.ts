@@ -89,9 +89,11 @@ function isAgentsOwn({ CheckID }: HealthCheck): boolean {
   return CheckID !== GOSSIP_CHECK_ID;
 }
 
-/** The catalog has empty tags where a definition has none, and agents show the difference. */
+/** The catalog has empty tags where a definition has none, and agents show the difference. Only a placement keeps it. */
 function instanceOf(tables: Tables, { checks, nodeKey, service }: InstanceRecord): ListedInstance {
-  const own = service.Tags?.length ? checks : checks.map((check) => ({ ...check, ServiceTags: null }));
+  const { Tags } = placedHere(tables, nodeKey, service.ID)?.parts[0]?.service ?? {};
+  const own =
+    service.Tags?.length || Tags ? checks : checks.map((check) => ({ ...check, ServiceTags: null }));
   const ofNode = tables.nodes.get(nodeKey)?.checks.filter(isAgentsOwn) ?? [];
   return { service, checks: [...own, ...ofNode.map((check) => ({ ...check, ServiceTags: null }))] };
 }

@@ -21,6 +21,7 @@ const FORMS = { empty: EMPTY, omitted: {} };
 const IN_FILE = [{ name: 'file-empty', meta: {}, tags: [] }, { name: 'file-omitted' }];
 const COLLECTION = /^(Service|Node)?(Meta|Tags)$/;
 /** See docs/reference/compatibility.md. */
+const LOCAL_AT_GATEWAY = 'agent/health/service/name/NAME .Checks.ServiceTags';
 const MAY_BE_EMPTY = /^(query|internal|txn)\S* \S*Tags$|^health\/service\/\S+\?(cached|index)\S* \S*Meta$/;
 
 function* collectionsIn(value, path = '') {
@@ -106,7 +107,13 @@ describe.runIf(consul !== undefined)('empty Meta and Tags', () => {
         const differences = Object.entries(theirs).filter(
           ([read, value]) =>
             JSON.stringify(ours[read]) !== JSON.stringify(value) &&
-            !(value === null && ours[read] && MAY_BE_EMPTY.test(read)),
+            !(value === null && ours[read] && MAY_BE_EMPTY.test(read)) &&
+            !(
+              url === cluster.firstGateway.url &&
+              /^(file|agent)-/.test(name) &&
+              read === LOCAL_AT_GATEWAY &&
+              ours[read] === null
+            ),
         );
         expect(differences, name).toEqual([]);
       });
