@@ -104,7 +104,7 @@ async function* whileGatewayIsCut(
   const isAsChanged = async () =>
     JSON.stringify(await Promise.all([updated, removed, added].map(ports))) === '[[2],[],[2]]';
   await call('PUT', `agent/service/deregister/${added}`);
-  await eventually(() => listsAllAgents(scene), 'the gateway to reach all agents');
+  await eventually(() => reachesAllAgents(scene), 'the gateway to reach all agents');
 
   const repair = network.drop(UNREACHABLE, 'input', FROM_GATEWAY);
   const register = (id: string) => call('PUT', 'agent/service/register', { ...service(id), Port: 2 });
@@ -122,7 +122,7 @@ async function* whileGatewayIsCut(
   using _ = keepAgentsBusy(scene);
   yield* meanwhile();
   repair();
-  const isBack = holds(() => listsAllAgents(scene));
+  const isBack = holds(() => reachesAllAgents(scene));
   yield await timed('the gateway uses a healed link', RECONNECT_LIMIT_MS, isBack);
   const text = 'compared before and after the repair';
   yield { name: 'no change is lost or duplicated', passed: wasChanged && (await isAsChanged()), text };
@@ -241,7 +241,7 @@ async function* clientCutFromServer(scene: Scene, checked: readonly string[]): A
 
 /** Drops only the established connections, as a firewall does that loses its state. */
 async function droppedConnections(scene: Scene): Promise<CheckResult> {
-  await eventually(() => listsAllAgents(scene), 'the gateway to reach all agents');
+  await eventually(() => reachesAllAgents(scene), 'the gateway to reach all agents');
   using _ = keepAgentsBusy(scene);
   const repairs = AGENTS.map((agent) => {
     const filter = ['state', 'established', 'dst', `${serverAddress(agent)}:8501`];
@@ -249,7 +249,7 @@ async function droppedConnections(scene: Scene): Promise<CheckResult> {
     const ports = [...sockets.matchAll(/:(\d+) +\S+:8501/g)].map(([, port]) => port);
     return scene.network.drop(agent, 'input', `${FROM_GATEWAY} tcp sport { ${ports.join()} }`);
   });
-  const isBack = holds(() => listsAllAgents(scene));
+  const isBack = holds(() => reachesAllAgents(scene));
   const result = await timed('the gateway replaces dropped connections', RECONNECT_LIMIT_MS, isBack);
   for (const repair of repairs) repair();
   return result;
@@ -298,12 +298,13 @@ function reportFailures(scene: Scene, ids: readonly string[], fault: string): Pr
 
 /** Sends each agent requests that give up after 2 s, with pauses between them. */
 function keepAgentsBusy(scene: Scene): Disposable {
-  return atRate(2500, () => listsAllAgents(scene).catch(messageOf));
+  return atRate(2500, () => reachesAllAgents(scene).catch(messageOf));
 }
 
-async function listsAllAgents({ call }: Scene): Promise<boolean> {
-  const services = JSON.parse(await call('GET', 'agent/services'));
-  return AGENTS.every((agent) => `on-${agent}` in services);
+async function reachesAllAgents({ call }: Scene): Promise<boolean> {
+  const responds = async (agent: number) =>
+    `on-${agent}` in JSON.parse(await call('GET', 'agent/services', undefined, agent));
+  return (await Promise.all(AGENTS.map(responds))).every(Boolean);
 }
 
 function service(Name: string) {

@@ -59,7 +59,7 @@ export class Installation {
     this.#cluster.agents[agent]?.process.kill(signal);
   }
 
-  /** Adds to `gateway.env` only what Compose adds for DNS, and the number of processes. */
+  /** Adds to `gateway.env` only the client agents, what Compose adds for DNS, and the number of processes. */
   startGateway(): void {
     this.#cluster.firstGateway.start();
   }
@@ -110,6 +110,8 @@ export class Installation {
 
   #addGateway(name: string, offset: number, env: Readonly<Record<string, string>>): Promise<GatewayMember> {
     return this.#cluster.gateway(name, {
+      // As for dedicated client agents in the security guide. Heartbeats to unlisted agents need a leader.
+      GATEWAY_NODES: this.#cluster.gatewayNodes.join(','),
       GATEWAY_LISTEN: `127.0.0.1:${Number(new URL(GATEWAY_URL).port) + offset}`,
       GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT + offset}`,
       GATEWAY_DNS_TOKEN: this.token('discovery'),
