@@ -58,6 +58,7 @@ beforeAll(async () => {
   const files = {
     'monitoring.token': SecretID,
     'discovery.token': discovery,
+    'lookup.token': discovery,
     'prometheus.token': discovery,
     'ca.pem': ca,
     'consul-agent-ca.pem': ca,

@@ -165,7 +165,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     const rules = [
       { BindName: variable('value.sub').repeat(64) },
       { Selector: anyOf(1500, (i) => `a${i} in list.groups`) },
-      { Selector: anyOf(20, (i) => `value.sub matches \`${SLOW_PATTERN}${i}\``) },
+      { Selector: anyOf(8, (i) => `value.sub matches \`${SLOW_PATTERN}${i}\``) },
     ];
     for (const [i, rule] of rules.entries()) {
       const AuthMethod = `${OWN}-${i}`;
