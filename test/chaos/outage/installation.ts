@@ -111,7 +111,7 @@ export class Installation {
   #addGateway(name: string, offset: number, env: Readonly<Record<string, string>>): Promise<GatewayMember> {
     return this.#cluster.gateway(name, {
       // As for dedicated client agents in the security guide. Heartbeats to unlisted agents need a leader.
-      GATEWAY_NODES: this.#cluster.gatewayNodes.join(','),
+      GATEWAY_NODES: AGENTS.map((agent) => `https://${serverAddress(agent)}:8501`).join(','),
       GATEWAY_LISTEN: `127.0.0.1:${Number(new URL(GATEWAY_URL).port) + offset}`,
       GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT + offset}`,
       GATEWAY_DNS_TOKEN: this.token('discovery'),
