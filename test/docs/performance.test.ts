@@ -1,4 +1,4 @@
-/** The headline chart and the README follow the throughput table. `vitest run test/docs -u` redraws the chart. */
+/** The headline chart and the README follow the performance page. `vitest run test/docs -u` redraws the chart. */
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
@@ -40,22 +40,38 @@ test('the chart shows the throughput table', async () => {
   await expect(lines.join('\n')).toMatchFileSnapshot('../../docs/reference/throughput.svg');
 });
 
-test('the README repeats its ratios', () => {
-  expect(read('README.md').match(/[\d.]+× \([\d.–]+\)/g)).toEqual(rows.map((row) => row.at(-1)));
+test("the README's figures are those of the page", () => {
+  // The README omits the pause of reads.
+  const [failover, nginx, fastTimeouts] = [
+    '| Is killed | Proconsul |',
+    '| | Consul behind nginx |',
+    '| | The same with `raft_multiplier = 1` |',
+  ].map((start) => figuresAfter(start).toSpliced(1, 1));
+  const [crash, , , , consulCrash] = figuresAfter('| One instance, DNS |');
+  const ratioOf = (name) => figuresIn(rows.find(([first]) => first === name).at(-1))[0];
+  const [, largeFleet] = figuresAfter('| Proconsul / Consul, one after the other |');
+  const slowest = figuresAfter("| The bystander's slowest lookup in the steady state, ms |").slice(2);
+
+  const [, section] = /^## Performance\n(.*?)^## /ms.exec(read('README.md'));
+  expect(section.match(/^[-|] .*/gm).map(figuresIn)).toEqual([
+    [...failover, ...nginx, ...fastTimeouts],
+    [ratioOf('Health reads'), ratioOf('Key reads')],
+    [crash, consulCrash],
+    [largeFleet, ...figuresAfter('| Steady RSS, MiB |').slice(2)],
+    slowest,
+  ]);
+  const [ours, consuls] = slowest.map((figure) => Number(figure.replace(',', '')));
+  expect(consuls, 'the figure in which Consul wins').toBeLessThan(ours);
 });
 
-test("the README's other figures are those of the page", () => {
-  const page = read('docs/reference/performance.md').replaceAll(/ = [\d.]+×| \([\d.,–]+\)/g, '');
-  const targets = read('README.md').match(/(\| [\d.,]+ \/ [\d.,]+ ){1,2}/g);
-  expect(targets.length).toBeGreaterThan(7);
-  expect(targets.filter((cells) => !page.includes(cells))).toEqual([]);
+/** The figures in the rest of the first table row that starts with this text, without ratios and ranges. */
+function figuresAfter(start) {
+  const row = read('docs/reference/performance.md')
+    .split('\n')
+    .find((line) => line.startsWith(start));
+  return figuresIn(row.slice(start.length).replaceAll(/ = [\d.]+×| \([\d.,–]+\)/g, ''));
+}
 
-  const failovers = [...read('README.md').matchAll(/\| ([\d.]+) s, ([\d,]+) failed/g)];
-  const measured = [
-    ...page.matchAll(
-      /\| (?:Proconsul|Consul behind nginx|The same with .*?) \| ([\d.]+) \| [\d.]+ \| ([\d,]+) \|/g,
-    ),
-  ];
-  expect(failovers.length).toBeGreaterThan(0);
-  expect(failovers.map(([, ...figures]) => figures)).toEqual(measured.map(([, ...figures]) => figures));
-});
+function figuresIn(text) {
+  return text.match(/\d+(?:[.,]\d+)*/g);
+}
