@@ -14,6 +14,8 @@ export interface Request {
   /** For the path's parameters, in addition to those of the data set. */
   readonly names?: Names;
   readonly body?: unknown;
+  /** Replaces the token of the data set. */
+  readonly token?: string;
 }
 
 export interface Case {
@@ -77,6 +79,14 @@ const query = ({ n }: Sample, Name = `new-${n}`) => ({
   DNS: { TTL: `${n}s` },
 });
 const policy = ({ n }: Sample, Name = `new-${n}`) => ({ Name, Rules: `key "${n}" { policy = "read" }` });
+const longPolicy = ({ n }: Sample) => ({
+  Name: `long-${n}`,
+  Rules: Array.from({ length: 1000 }, (_, i) =>
+    i % 2 === 0
+      ? `key_prefix "app/team-${i}/" {\n  policy = "write"\n}`
+      : `service "service-${n}-${i}" {\n  policy = "read"\n}`,
+  ).join('\n'),
+});
 const role = ({ n }: Sample, Name = `new-${n}`) => ({
   Name,
   Description: String(n),
@@ -123,6 +133,15 @@ const FOLDER = async (sample: Sample) => {
   await WRITES.kv?.(sample);
   return { names: { key: 'app/' } };
 };
+
+const firstUse = (note: string, policyOf: (sample: Sample) => object): Case => ({
+  note,
+  async prepare(sample) {
+    const { ID } = await sample.call<Names>('acl/policy', policyOf(sample));
+    const Policies = [{ ID }, { Name: 'policy-0' }];
+    return { token: (await sample.call<{ SecretID: string }>('acl/token', { Policies })).SecretID };
+  },
+});
 
 const CASES: Readonly<Record<string, readonly Case[]>> = {
   agentMetrics: queries('format=prometheus'),
@@ -173,6 +192,8 @@ const CASES: Readonly<Record<string, readonly Case[]>> = {
       prepare: (sample: Sample) =>
         sample.call('kv/large', largeValue(sample)).then(() => ({ names: { key: 'large' } })),
     })),
+    firstUse('new token', policy),
+    firstUse('new token with 1,000 rules', longPolicy),
   ],
   kvPut: [
     ...body(({ n }) => n),
@@ -211,7 +232,10 @@ const CASES: Readonly<Record<string, readonly Case[]>> = {
   queryGet: reading('id', ({ query }) => query, 'query'),
   queryUpdate: updating('query', (sample) => query(sample, 'query-0')),
   queryDelete: created('id', 'query', query, 'POST'),
-  eventFire: [{ prepare: ({ n }) => ({ names: { name: 'deploy' }, body: n }) }],
+  eventFire: ['', 'service=local-1.*'].map((query) => ({
+    query,
+    prepare: ({ n }) => ({ names: { name: 'deploy' }, body: n }),
+  })),
   coordinateUpdate: body(({ n }) => coordinateOf(1, n)),
   configPut: body(defaults),
   configGet: reading('name', () => 'service-0', 'config'),
@@ -227,7 +251,7 @@ const CASES: Readonly<Record<string, readonly Case[]>> = {
   aclTokenUpdate: body(token),
   aclTokenClone: body(() => ({})),
   aclTokenDelete: created('accessor', 'acl/token', token),
-  aclPolicyCreate: body(policy),
+  aclPolicyCreate: [...body(policy), { ...body(longPolicy)[0], note: '1,000 rules' }],
   aclPolicy: reading('id', ({ policy }) => policy, 'acl'),
   aclPolicyByName: reading('name', () => 'policy-0', 'acl'),
   aclPolicyUpdate: updating('policy', (sample) => policy(sample, 'policy-0')),

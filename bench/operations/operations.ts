@@ -171,7 +171,7 @@ function httpRows(): Row[] {
           (_, key: string) => request?.names?.[key] ?? names[key] ?? '',
         );
         const body = request?.body === undefined ? undefined : JSON.stringify(request.body);
-        const secret = /^(acl|snapshot|queryList)/.test(name) ? managementToken : token;
+        const secret = request?.token ?? (/^(acl|snapshot|queryList)/.test(name) ? managementToken : token);
         return () => http(method, query ? `${target}?${query}` : target, secret, body, headers);
       },
     }));
