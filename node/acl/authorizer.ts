@@ -1,7 +1,7 @@
 /** Merges policies into an authorizer, which checks permissions and summarizes read access as a cache key. */
 
 import { hash } from 'node:crypto';
-import type { Access, Level, Resource, Rule } from './rules.ts';
+import { type Access, type Level, RESOURCES, type Resource, type Rule } from './rules.ts';
 
 /** Applies when no rule matches. */
 export type DefaultPolicy = 'allow' | 'deny';
@@ -61,19 +61,15 @@ function grants(level: Level, access: Access): boolean {
   return level !== 'deny' && PRECEDENCE[level] >= PRECEDENCE[access];
 }
 
+/** Invariant: `#byResource` has the merged rules of each resource that was asked about. Most tokens use few of them. */
 class PolicyAuthorizer implements Authorizer {
-  readonly #byResource: ReadonlyMap<Resource, RuleSet>;
+  readonly #policies: readonly Policy[];
+  readonly #byResource = new Map<Resource, RuleSet>();
   readonly #allowsByDefault: boolean;
   readonly #visibilityKeys = new Map<string, string>();
 
   constructor(policies: readonly Policy[], allowsByDefault: boolean) {
-    const merged = withIntentions(mergedRules(policies));
-    this.#byResource = new Map(
-      [...Map.groupBy(merged, (rule) => rule.resource)].map(([resource, rules]) => [
-        resource,
-        new RuleSet(rules),
-      ]),
-    );
+    this.#policies = policies;
     this.#allowsByDefault = allowsByDefault;
   }
 
@@ -92,18 +88,18 @@ class PolicyAuthorizer implements Authorizer {
   }
 
   ruleForTree(prefix: string): MergedRule | undefined {
-    const rules = this.#byResource.get('key');
-    const above = rules?.longestPrefix(prefix);
+    const rules = this.#rulesOf('key');
+    const above = rules.longestPrefix(prefix);
     if (above !== undefined && above.level !== 'write') return above;
-    return rules?.all.find((rule) => rule.name.startsWith(prefix) && rule.level !== 'write') ?? above;
+    return rules.all.find((rule) => rule.name.startsWith(prefix) && rule.level !== 'write') ?? above;
   }
 
   get allowsAnyWrite(): boolean {
-    return this.#allowsByDefault || [...this.#byResource.keys()].some((each) => this.#some(each, 'write'));
+    return this.#allowsByDefault || RESOURCES.some((each) => this.#some(each, 'write'));
   }
 
   ruleFor(resource: Resource, name = ''): MergedRule | undefined {
-    const rule = this.#byResource.get(resource)?.find(name);
+    const rule = this.#rulesOf(resource).find(name);
     if (rule === undefined && (resource === 'mesh' || resource === 'peering'))
       return this.ruleFor('operator');
     return rule;
@@ -113,9 +109,19 @@ class PolicyAuthorizer implements Authorizer {
     const key = access === 'read' ? resource : `${resource} ${access}`;
     const cached = this.#visibilityKeys.get(key);
     if (cached !== undefined) return cached;
-    const sight = visibilityKeyOf(this.#byResource.get(resource), access, this.#isAllowedByDefault(resource));
+    const sight = visibilityKeyOf(this.#rulesOf(resource), access, this.#isAllowedByDefault(resource));
     this.#visibilityKeys.set(key, sight);
     return sight;
+  }
+
+  #rulesOf(resource: Resource): RuleSet {
+    const known = this.#byResource.get(resource);
+    if (known !== undefined) return known;
+    const stated = mergedRules(this.#policies, resource);
+    const merged = resource === 'intention' ? withImplied(stated, this.#rulesOf('service').all) : stated;
+    const rules = merged.length === 0 ? NO_RULES : new RuleSet(merged);
+    this.#byResource.set(resource, rules);
+    return rules;
   }
 
   /** The default policy never grants access to the `acl` resource. */
@@ -125,37 +131,30 @@ class PolicyAuthorizer implements Authorizer {
 
   /** Whether access is granted for every possible name. */
   #all(resource: Resource, access: Access): boolean {
-    const rules = this.#byResource.get(resource);
-    const general = rules?.longestPrefix('');
+    const rules = this.#rulesOf(resource);
+    const general = rules.longestPrefix('');
     const isOpen = general === undefined ? this.#isAllowedByDefault(resource) : grants(general.level, access);
-    return isOpen && !(rules?.all ?? []).some((rule) => !grants(rule.level, access));
+    return isOpen && !rules.all.some((rule) => !grants(rule.level, access));
   }
 
   #some(resource: Resource, access: Access): boolean {
-    const rules = this.#byResource.get(resource);
-    if (rules?.all.some((rule) => grants(rule.level, access)) === true) return true;
-    return rules?.longestPrefix('') === undefined && this.#isAllowedByDefault(resource);
+    const rules = this.#rulesOf(resource);
+    if (rules.all.some((rule) => grants(rule.level, access))) return true;
+    return rules.longestPrefix('') === undefined && this.#isAllowedByDefault(resource);
   }
 }
 
 /** The rules of one resource, unique by name and match type (exact or prefix). */
 class RuleSet {
   readonly all: readonly MergedRule[];
-  readonly #exact: ReadonlyMap<string, MergedRule>;
-  readonly #prefixes: ReadonlyMap<string, MergedRule>;
+  readonly #exact = new Map<string, MergedRule>();
+  readonly #prefixes = new Map<string, MergedRule>();
   /** Prefix lengths in descending order, each with its rule if only one has that length. */
   readonly #lengths: readonly { readonly length: number; readonly only: MergedRule | undefined }[];
 
   constructor(rules: readonly MergedRule[]) {
-    const byName = (isPrefix: boolean) =>
-      new Map(
-        rules
-          .filter((rule) => rule.isPrefix === isPrefix)
-          .map((rule): [string, MergedRule] => [rule.name, rule]),
-      );
     this.all = rules;
-    this.#exact = byName(false);
-    this.#prefixes = byName(true);
+    for (const rule of rules) (rule.isPrefix ? this.#prefixes : this.#exact).set(rule.name, rule);
     this.#lengths = [...Map.groupBy(this.#prefixes.values(), ({ name }) => name.length)]
       .map(([length, group]) => ({ length, only: group.length === 1 ? group[0] : undefined }))
       .sort((a, b) => b.length - a.length);
@@ -177,25 +176,33 @@ class RuleSet {
   }
 }
 
-function mergedRules(policies: readonly Policy[]): readonly MergedRule[] {
+const NO_RULES = new RuleSet([]);
+
+function mergedRules(policies: readonly Policy[], resource: Resource): readonly MergedRule[] {
   const merged = new Map<string, MergedRule>();
-  for (const policy of policies)
+  for (const policy of policies) {
+    const names = [policy.name];
     for (const rule of policy.rules) {
+      if (rule.resource !== resource) continue;
+      const { isPrefix, level, name } = rule;
       const key = keyOf(rule);
       const other = merged.get(key);
-      if (other === undefined || PRECEDENCE[rule.level] > PRECEDENCE[other.level])
-        merged.set(key, { ...rule, policies: [policy.name] });
-      else if (rule.level === other.level && !other.policies.includes(policy.name))
+      if (other === undefined || PRECEDENCE[level] > PRECEDENCE[other.level])
+        merged.set(key, { resource, name, isPrefix, level, policies: names });
+      else if (level === other.level && !other.policies.includes(policy.name))
         merged.set(key, { ...other, policies: [...other.policies, policy.name] });
     }
+  }
   return [...merged.values()];
 }
 
 /** Without an explicit intentions rule, read access to a service implies read access to its intentions. */
-function withIntentions(rules: readonly MergedRule[]): readonly MergedRule[] {
-  const explicit = new Set(rules.filter((rule) => rule.resource === 'intention').map(keyOf));
-  const implied = rules
-    .filter((rule) => rule.resource === 'service')
+function withImplied(
+  intentions: readonly MergedRule[],
+  services: readonly MergedRule[],
+): readonly MergedRule[] {
+  const explicit = new Set(intentions.map(keyOf));
+  const implied = services
     .map(
       (rule): MergedRule => ({
         ...rule,
@@ -205,7 +212,7 @@ function withIntentions(rules: readonly MergedRule[]): readonly MergedRule[] {
       }),
     )
     .filter((rule) => !explicit.has(keyOf(rule)));
-  return [...rules, ...implied];
+  return [...intentions, ...implied];
 }
 
 function keyOf({ isPrefix, name, resource }: Rule): string {
@@ -213,14 +220,14 @@ function keyOf({ isPrefix, name, resource }: Rule): string {
 }
 
 /** Omits rules that a more general rule makes redundant. */
-function visibilityKeyOf(rules: RuleSet | undefined, access: Access, isAllowedByDefault: boolean): string {
+function visibilityKeyOf(rules: RuleSet, access: Access, isAllowedByDefault: boolean): string {
   const canRead = (rule: Rule | undefined) =>
     rule === undefined ? isAllowedByDefault : grants(rule.level, access);
-  const isOpen = canRead(rules?.longestPrefix(''));
-  const exceptions = (rules?.all ?? [])
+  const isOpen = canRead(rules.longestPrefix(''));
+  const exceptions = rules.all
     .filter((rule) => !rule.isPrefix || rule.name !== '')
     .filter((rule) => {
-      const general = rules?.longestPrefix(rule.name, rule.isPrefix ? rule.name.length : undefined);
+      const general = rules.longestPrefix(rule.name, rule.isPrefix ? rule.name.length : undefined);
       return canRead(rule) !== canRead(general);
     })
     .map((rule) => keyOf(rule));

@@ -30,6 +30,8 @@ export const RULE_RESOURCES: readonly string[] = [...NAMED_RESOURCES, ...SINGLE_
  */
 export type Resource = (typeof SINGLE_RESOURCES)[number] | Named | 'intention';
 
+export const RESOURCES: readonly Resource[] = [...NAMED_RESOURCES, ...SINGLE_RESOURCES, 'intention'];
+
 export interface Rule {
   readonly resource: Resource;
   /** '' with `isPrefix` for resources without names. */
@@ -49,19 +51,13 @@ const MAX_BLOCKS = 5000;
  * @throws ConsulError 500 with Consul's message
  */
 export function parseRules(text: string): readonly Rule[] {
-  if (text === '') return [];
-  if (text.split('{', MAX_BLOCKS + 2).length > MAX_BLOCKS + 1)
-    throw refused(`${FAILED}more than ${MAX_BLOCKS} rules`);
-  return Object.entries(treeOf(text)).flatMap(([key, value]): readonly Rule[] => {
-    const word = key.toLowerCase();
-    const single = SINGLE_RESOURCES.find((each) => each === word);
-    if (single !== undefined) return singleRule(single, value);
-    const resource = word.replace(/_prefix$/, '');
-    return isNamed(resource) ? namedRules(resource, word, value) : [];
-  });
+  return rulesIn(parseRuleTree(text));
 }
 
-function treeOf(text: string): Tree {
+/** The first step of `parseRules`, which checks the syntax. */
+export function parseRuleTree(text: string): Tree {
+  if (text.split('{', MAX_BLOCKS + 2).length > MAX_BLOCKS + 1)
+    throw refused(`${FAILED}more than ${MAX_BLOCKS} rules`);
   try {
     const tree: unknown = text.trimStart().startsWith('{') ? JSON.parse(text) : parseHcl(text);
     return tree as Tree;
@@ -69,6 +65,17 @@ function treeOf(text: string): Tree {
     if (error instanceof HclError || error instanceof SyntaxError) throw refused(FAILED + messageOf(error));
     throw error;
   }
+}
+
+/** The second step of `parseRules`, which checks each rule. */
+export function rulesIn(tree: Tree): readonly Rule[] {
+  return Object.entries(tree).flatMap(([key, value]): readonly Rule[] => {
+    const word = key.toLowerCase();
+    const single = SINGLE_RESOURCES.find((each) => each === word);
+    if (single !== undefined) return singleRule(single, value);
+    const resource = word.replace(/_prefix$/, '');
+    return isNamed(resource) ? namedRules(resource, word, value) : [];
+  });
 }
 
 function singleRule(resource: Resource, value: TreeValue): readonly Rule[] {
@@ -84,38 +91,46 @@ function singleRule(resource: Resource, value: TreeValue): readonly Rule[] {
 function namedRules(resource: Named, word: string, value: TreeValue): readonly Rule[] {
   const isPrefix = word !== resource;
   const unnamed = () => refused(`${FAILED}${word} takes a name and a block: ${word} "…" { policy = "read" }`);
-  const bodies = blocksOf(value, unnamed).flatMap((named) =>
-    Object.entries(named).flatMap(([name, body]) =>
-      blocksOf(body, unnamed).map((each): [string, Tree] => [name, each]),
-    ),
-  );
-  return bodies.flatMap(([name, body]): readonly Rule[] => {
+  const bodies: [name: string, body: Tree][] = [];
+  for (const named of blocksOf(value, unnamed))
+    for (const name in named) for (const body of blocksOf(named[name], unnamed)) bodies.push([name, body]);
+  const rules: Rule[] = [];
+  for (const [name, body] of bodies) {
     const policy = attribute(body, 'policy');
     const intentions = resource === 'service' ? attribute(body, 'intentions') : '';
     const invalid = (what: string) =>
       refused(`Invalid ${what} policy: ${shownRule(resource, name, policy, intentions)}`);
     const level = levelOf(policy);
     if (level === undefined || (level === 'list' && resource !== 'key')) throw invalid(word);
-    const rule: Rule = { resource, name, isPrefix, level };
-    if (intentions === '') return [rule];
+    rules.push({ resource, name, isPrefix, level });
+    if (intentions === '') continue;
     const intentionLevel = levelOf(intentions);
     if (intentionLevel === undefined || intentionLevel === 'list') throw invalid(`${word} intentions`);
-    return [rule, { resource: 'intention', name, isPrefix, level: intentionLevel }];
-  });
+    rules.push({ resource: 'intention', name, isPrefix, level: intentionLevel });
+  }
+  return rules;
 }
 
 /** Accepts a single block or a list of blocks. */
-function blocksOf(value: TreeValue, problem: () => Error): readonly Tree[] {
+function blocksOf(value: TreeValue | undefined, problem: () => Error): readonly Tree[] {
   const list = Array.isArray(value) ? value : [value];
-  return list.map((each) => {
-    if (typeof each !== 'object' || each === null || Array.isArray(each)) throw problem();
-    return each;
-  });
+  if (!list.every(isBlock)) throw problem();
+  return list;
+}
+
+function isBlock(value: TreeValue | undefined): value is Tree {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function attribute(body: Tree, name: string): string {
-  const found = Object.entries(body).find(([key]) => key.toLowerCase() === name)?.[1];
-  return found === undefined ? '' : String(found);
+  for (const key in body) if (key.toLowerCase() === name) return textOf(body[key]);
+  return '';
+}
+
+/** Like `String`, which fails for an HCL block, since that has no prototype. */
+function textOf(value: TreeValue | undefined): string {
+  if (Array.isArray(value)) return value.map((each) => textOf(each ?? '')).join();
+  return String(isBlock(value) ? {} : value);
 }
 
 function levelOf(text: string): Level | undefined {
@@ -124,7 +139,7 @@ function levelOf(text: string): Level | undefined {
 }
 
 export function isResource(word: string): word is Resource {
-  return word === 'intention' || RULE_RESOURCES.includes(word);
+  return RESOURCES.some((each) => each === word);
 }
 
 export function isSingle(resource: Resource): boolean {

@@ -3,7 +3,7 @@
  * maps, strings with escapes, heredocs, numbers, booleans, and `#`, `//` and block comments.
  */
 
-import { INDEX_KEY, objectOf, sparseObject } from '../collections/sparse-object.ts';
+import { INDEX_KEY, sparseObject } from '../collections/sparse-object.ts';
 import type { Tree, TreeValue } from './tree.ts';
 
 /** An HCL syntax error. */
@@ -54,7 +54,7 @@ export function parseHclWithOffsets(
  * @param path in the notation of error messages: `ports.http`, `services[0].port`, `node_meta[zone]`
  */
 export function keyOffset(text: string, isJson: boolean, path: string): number | undefined {
-  const reader = new Reader(text, isJson);
+  const reader = new Reader(text, isJson, { readNumber: Number });
   const parts = path.split(/[.[\]]+/).filter(Boolean);
   try {
     return reader.find(isJson ? reader.value(0) : reader.body(undefined, 0), parts, 0);
@@ -73,12 +73,12 @@ export function lineColumn(text: string, offset: number): { readonly line: numbe
 class Reader {
   readonly #text: string;
   readonly #isJson: boolean;
-  readonly #hooks: HclHooks;
-  /** Where each key of a block, or item of a list, begins. */
+  readonly #hooks: HclHooks | undefined;
+  /** Where each key of a block, or item of a list, begins. Recorded only with hooks. */
   readonly #offsets = new Map<TreeValue, Map<string, number>>();
   #at = 0;
 
-  constructor(text: string, isJson: boolean, hooks: HclHooks = { readNumber: Number }) {
+  constructor(text: string, isJson: boolean, hooks?: HclHooks) {
     this.#text = text;
     this.#isJson = isJson;
     this.#hooks = hooks;
@@ -91,8 +91,7 @@ class Reader {
   /** Items up to `close`, or to the end of the text when undefined. */
   body(close: '}' | undefined, depth: number): Tree {
     if (depth > MAX_DEPTH) this.#fail('nesting is too deep');
-    // A null prototype makes keys such as `__proto__` ordinary properties.
-    const items = Object.create(null) as Tree;
+    const items = emptyBlock();
     for (;;) {
       while (this.#peek() === ',') this.#at++;
       const next = this.#peek();
@@ -118,7 +117,8 @@ class Reader {
     const word = this.#take(/[^\s,\]}#]+/y);
     if (word === 'true' || word === 'false') return word === 'true';
     if (this.#isJson && word === 'null') return null;
-    if (/^[+-]?[\d.]/.test(word) && !Number.isNaN(Number(word))) return this.#hooks.readNumber(word);
+    if (/^[+-]?[\d.]/.test(word) && !Number.isNaN(Number(word)))
+      return (this.#hooks?.readNumber ?? Number)(word);
     this.#at = start;
     this.#fail(`Unknown token: ${JSON.stringify(word === '' ? (next ?? 'EOF') : word)}`);
   }
@@ -149,7 +149,7 @@ class Reader {
     const next = this.#peek();
     const isAssignment = next === '=' || (this.#isJson && next === ':');
     if (before !== undefined && (isAssignment || typeof before !== 'object'))
-      this.#hooks.onRepeated?.(key, this.offsetOf(items, key), start);
+      this.#hooks?.onRepeated?.(key, this.offsetOf(items, key), start);
     if (isAssignment) {
       this.#at++;
       items[key] = this.value(depth);
@@ -165,7 +165,9 @@ class Reader {
     this.#at++;
     let block: Tree = this.body('}', depth + 1);
     for (const [label, offset] of labels.reverse()) {
-      block = objectOf([[label, block]]);
+      const outer = INDEX_KEY.test(label) ? sparseObject(emptyBlock()) : emptyBlock();
+      outer[label] = block;
+      block = outer;
       this.#note(block, label, offset);
     }
     if (before === undefined) {
@@ -175,10 +177,10 @@ class Reader {
     }
     // Repeated blocks form a list.
     const list = Array.isArray(before) ? before : [before];
-    if (list !== before) this.#note(list, '0', this.offsetOf(items, key));
+    if (list !== before) this.#note(list, 0, this.offsetOf(items, key));
     items[key] = list;
     list.push(block);
-    this.#note(list, String(list.length - 1), start);
+    this.#note(list, list.length - 1, start);
   }
 
   #key(): string {
@@ -197,7 +199,7 @@ class Reader {
         this.#at++;
         return items;
       }
-      this.#note(items, String(items.length), this.#at);
+      this.#note(items, items.length, this.#at);
       items.push(this.value(depth));
       if (this.#peek() === ',') this.#at++;
       else if (this.#peek() !== ']') this.#fail('error parsing list, expected comma or list end');
@@ -207,14 +209,14 @@ class Reader {
   #string(): string {
     const quoted = this.#take(/"(?:[^"\\\n]|\\.)*"/y);
     if (quoted === '') this.#fail('literal not terminated');
-    return quoted
-      .slice(1, -1)
-      .replace(/\\(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|.)/g, (_, code: string, offset: number) => {
-        const character = unescaped(code);
-        if (character !== undefined) return character;
-        this.#at += offset + 1 - quoted.length;
-        return this.#fail('illegal char escape; write a backslash as \\\\');
-      });
+    const content = quoted.slice(1, -1);
+    if (!content.includes('\\')) return content;
+    return content.replace(/\\(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|.)/g, (_, code: string, offset: number) => {
+      const character = unescaped(code);
+      if (character !== undefined) return character;
+      this.#at += offset + 1 - quoted.length;
+      return this.#fail('illegal char escape; write a backslash as \\\\');
+    });
   }
 
   #heredoc(): string {
@@ -234,28 +236,38 @@ class Reader {
 
   /** Skips whitespace and comments and returns the next character. */
   #peek(): string | undefined {
+    const text = this.#text;
+    while (text[this.#at] === ' ' || text[this.#at] === '\n') this.#at++;
+    const next = text[this.#at];
+    if (next === undefined || (next > ' ' && next <= '~' && next !== '#' && next !== '/')) return next;
     this.#take(/(?:\s+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)+/y);
     return this.#text[this.#at];
   }
 
   /** Consumes a match of a sticky pattern. Returns '' if it does not match. */
   #take(pattern: RegExp): string {
-    pattern.lastIndex = this.#at;
-    const found = pattern.exec(this.#text)?.[0] ?? '';
-    this.#at += found.length;
-    return found;
+    const start = this.#at;
+    pattern.lastIndex = start;
+    if (pattern.test(this.#text)) this.#at = pattern.lastIndex;
+    return this.#text.slice(start, this.#at);
   }
 
-  #note(container: TreeValue, key: string, offset: number): void {
+  #note(container: TreeValue, key: string | number, offset: number): void {
+    if (this.#hooks === undefined) return;
     const offsets = this.#offsets.get(container) ?? new Map<string, number>();
     this.#hooks.onValue?.(offsets.size);
-    this.#offsets.set(container, offsets.set(key, offset));
+    this.#offsets.set(container, offsets.set(String(key), offset));
   }
 
   #fail(what: string): never {
     const { line, column } = lineColumn(this.#text, this.#at);
     throw new HclError(`At ${line}:${column}: ${what}`, this.#at);
   }
+}
+
+/** A null prototype makes keys such as `__proto__` ordinary properties. */
+function emptyBlock(): Tree {
+  return Object.create(null) as Tree;
 }
 
 /** Takes the closing marker's indent off every line, or off none when one has less. */

@@ -32,7 +32,11 @@ export function ruleWarnings(text: string): readonly string[] {
 
 /** The first unknown resource with a `deny` rule, which would deny nothing. Servers refuse such rules. */
 export function ignoredDenial(text: string): string | undefined {
-  const tree = treeOf(text, () => undefined);
+  return ignoredDenialIn(treeOf(text, () => undefined));
+}
+
+/** `ignoredDenial` for rules that are already parsed. */
+export function ignoredDenialIn(tree: Readonly<Record<string, unknown>>): string | undefined {
   // Later releases of Consul have workload identities. Without any, nothing is left to deny.
   return Object.keys(tree).find(
     (key) =>

@@ -2,10 +2,10 @@
 
 import { badRequest, notFound, refused } from '../../../shared/errors.ts';
 import type { AclPolicy, AclPolicyRequest, AclRole, AclRoleRequest } from '../../../shared/model/acl.ts';
-import { ignoredDenial } from '../../../shared/model/acl-rules.ts';
+import { ignoredDenialIn } from '../../../shared/model/acl-rules.ts';
 import { BUILT_IN_POLICIES } from '../../acl/built-in.ts';
 import { policyHash, roleHash } from '../../acl/content-hash.ts';
-import { parseRules, RULE_RESOURCES } from '../../acl/rules.ts';
+import { parseRuleTree, RULE_RESOURCES, rulesIn } from '../../acl/rules.ts';
 import {
   aclPolicyDelete,
   aclPolicyList,
@@ -122,8 +122,9 @@ function storedPolicy(
     throw refused(`Changing the Datacenters of the ${builtIn.Name} policy is not permitted`);
   if (builtIn !== undefined && Rules !== before?.Rules)
     throw refused(`Changing the Rules for the builtin ${builtIn.Name} policy is not permitted`);
-  parseRules(Rules);
-  const ignored = Rules === before?.Rules ? undefined : ignoredDenial(Rules);
+  const tree = parseRuleTree(Rules);
+  rulesIn(tree);
+  const ignored = Rules === before?.Rules ? undefined : ignoredDenialIn(tree);
   if (ignored !== undefined)
     throw badRequest(
       `${JSON.stringify(ignored)} is not an ACL resource, so its "deny" would deny nothing. Use one of ${RULE_RESOURCES.join(', ')}, or a _prefix form`,
