@@ -17,6 +17,7 @@ import { INTERVAL_MS, type MetricsReport } from './metric-reports.ts';
 import { Family, type MetricsSink, Series, type SeriesTotals, type SinkRef } from './metric-series.ts';
 
 const MIN_INTERVAL_MS = 500;
+const KINDS: readonly MetricKind[] = ['gauge', 'counter', 'sample'];
 /** The number of finished intervals to retain: one minute. */
 const RETAINED_REPORTS = 6;
 
@@ -39,7 +40,8 @@ export interface MetricsOptions extends MetricsFilter {
 /**
  * All metrics of one agent.
  *
- * Invariant: `#finished` holds the reports of the newest finished intervals, oldest first.
+ * Invariant: `#finished` holds the reports of the newest finished intervals, oldest first. `#sorted` is unset or has all of
+ * `#series`.
  */
 export class Metrics {
   readonly #options: MetricsOptions;
@@ -49,6 +51,7 @@ export class Metrics {
   readonly #sinkRef: SinkRef = { sink: undefined };
   readonly #collectors: (() => void)[] = [];
   readonly #finishedListeners = new Set<() => void>();
+  #sorted: readonly Series[] | undefined;
   #clock: Clock | undefined;
   #startedAtMs = 0;
   #finished: readonly MetricsReport[] = [];
@@ -90,7 +93,7 @@ export class Metrics {
 
   /** Deletes a series whose subject is gone. Its handles must not be used again. */
   remove(handle: Counter | Gauge | Sample): void {
-    if (handle instanceof Series) this.#series.delete(handle.key);
+    if (handle instanceof Series && this.#series.delete(handle.key)) this.#sorted = undefined;
   }
 
   /** Registers a callback that updates polled gauges before each report. */
@@ -146,9 +149,8 @@ export class Metrics {
   totals(): SeriesTotals[] {
     this.#collect();
     const oldestMs = (this.#clock?.monotonicMs() ?? 0) - (this.#options.prometheusRetentionMs ?? 0);
-    return (['gauge', 'counter', 'sample'] as const)
-      .flatMap((kind) => this.#shown(kind))
-      .filter((series) => !series.isHidden(oldestMs))
+    return this.#inOrder()
+      .filter((series) => series.isKept && !series.isHidden(oldestMs))
       .map((series) => series.totals());
   }
 
@@ -190,11 +192,16 @@ export class Metrics {
     };
   }
 
-  /** Sorted by name, then labels. */
   #shown(kind: MetricKind, minCount = 0): Series[] {
-    return [...this.#series.values()]
-      .filter(({ count, isKept, metric }) => count >= minCount && isKept && metric.kind === kind)
-      .sort((a, b) => (a.key < b.key ? -1 : 1));
+    return this.#inOrder().filter(
+      ({ count, isKept, metric }) => count >= minCount && isKept && metric.kind === kind,
+    );
+  }
+
+  /** Sorted by kind, name and labels. */
+  #inOrder(): readonly Series[] {
+    this.#sorted ??= [...this.#series.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+    return this.#sorted;
   }
 
   #seriesOf(definition: MetricDefinition, labels: Labels): Series {
@@ -202,7 +209,7 @@ export class Metrics {
     const { hostname = '', prefix = 'consul' } = this.#options;
     const full = `${prefix}.${kind === 'gauge' && hostname !== '' ? `${hostname}.` : ''}${name}`;
     // The space sorts first, which keeps the series of one name together.
-    const key = `${kind} ${full} ${JSON.stringify(labels)}`;
+    const key = `${KINDS.indexOf(kind)} ${full} ${JSON.stringify(labels)}`;
     const known = this.#series.get(key);
     if (known !== undefined) return known;
     const metric = { kind, name: full, plainName: `${prefix}.${name}`, labels, help };
@@ -211,6 +218,7 @@ export class Metrics {
     series.expires = isTransient === true;
     if (hasLegacyName) series.legacy = this.#seriesOf(legacyOf(definition), labels);
     this.#series.set(key, series);
+    this.#sorted = undefined;
     return series;
   }
 

@@ -1,7 +1,7 @@
 /** Renders metrics in the Prometheus text format 0.0.4. */
 
 import type { Labels } from './metric-definitions.ts';
-import type { SeriesTotals } from './metric-series.ts';
+import type { MetricIdentity, SeriesTotals } from './metric-series.ts';
 import type { Metrics } from './metrics.ts';
 
 const QUANTILES = [0.5, 0.9, 0.99];
@@ -22,42 +22,50 @@ export function prometheusText(metrics: Metrics): string {
   return parts.join('');
 }
 
+/** Invariant: `lines` was rendered from a series with this `count`, `value` and number of recent samples. */
 interface Rendered {
   readonly name: string;
   readonly head: string;
-  readonly lines: string;
-  /** The source of the lines. */
-  readonly state: readonly number[];
+  /** The start of each line, up to its number. A summary's quantiles come first. */
+  readonly starts: readonly string[];
+  lines: string;
+  count: number;
+  value: number;
+  recentCount: number;
 }
 
-/** Most series do not change between two scrapes. */
-const rendered = new WeakMap<object, Rendered>();
+/** Most series do not change between two scrapes, and of the others only the numbers do. */
+const rendered = new WeakMap<MetricIdentity, Rendered>();
 
 function renderedOf(series: SeriesTotals): Rendered {
   const { count, metric, recent, value } = series;
-  const state = [count, value, recent.length];
-  const known = rendered.get(metric);
-  if (known?.state.every((each, at) => each === state[at])) return known;
+  const known = rendered.get(metric) ?? addRendered(metric);
+  if (known.count === count && known.value === value && known.recentCount === recent.length) return known;
+  const numbers = metric.kind === 'sample' ? summaryNumbers(series) : [value];
+  const lines = known.starts.slice(-numbers.length).map((start, at) => start + numbers[at]);
+  return Object.assign(known, { lines: [...lines, ''].join('\n'), count, value, recentCount: recent.length });
+}
+
+function addRendered(metric: MetricIdentity): Rendered {
   const { help, kind, labels } = metric;
   const name = metric.name.replace(/[^a-zA-Z0-9_:]/g, '_');
-  const lines = kind === 'sample' ? summaryLines(name, series) : [`${name}${inBraces(labels)} ${value}`];
-  const head = `# HELP ${name} ${help}\n# TYPE ${name} ${kind === 'sample' ? 'summary' : kind}\n`;
-  const made = { name, head, lines: [...lines, ''].join('\n'), state };
+  const start = (suffix: string, more?: Labels) => `${name}${suffix}${inBraces({ ...labels, ...more })} `;
+  const starts =
+    kind === 'sample'
+      ? [...QUANTILES.map((q) => start('', { quantile: String(q) })), start('_sum'), start('_count')]
+      : [start('')];
+  const type = kind === 'sample' ? 'summary' : kind;
+  const head = [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`, ''].join('\n');
+  const made = { name, head, starts, lines: '', count: -1, value: 0, recentCount: 0 };
   rendered.set(metric, made);
   return made;
 }
 
 /** A series without any value has no quantiles, which keeps unused routes short. */
-function summaryLines(name: string, { count, metric: { labels }, recent, value }: SeriesTotals): string[] {
+function summaryNumbers({ count, recent, value }: SeriesTotals): number[] {
+  if (count === 0) return [value, count];
   const sorted = recent.toSorted();
-  const quantile = (q: number) => sorted[Math.floor(q * sorted.length)] ?? Number.NaN;
-  return [
-    ...(count === 0 ? [] : QUANTILES).map(
-      (q) => `${name}${inBraces({ ...labels, quantile: String(q) })} ${quantile(q)}`,
-    ),
-    `${name}_sum${inBraces(labels)} ${value}`,
-    `${name}_count${inBraces(labels)} ${count}`,
-  ];
+  return [...QUANTILES.map((q) => sorted[Math.floor(q * sorted.length)] ?? Number.NaN), value, count];
 }
 
 /** The format has only these three escapes, and any other fails the whole scrape. */
