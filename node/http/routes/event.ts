@@ -85,7 +85,8 @@ function eventJson(event: UserEvent): Record<string, unknown> {
     ServiceFilter: event.serviceFilter,
     TagFilter: event.tagFilter,
     Version: event.version,
-    LTime: event.lTime,
+    // A bigint makes rendering several times slower.
+    LTime: event.lTime <= Number.MAX_SAFE_INTEGER ? Number(event.lTime) : event.lTime,
   };
 }
 
