@@ -120,6 +120,17 @@ export class FrameReader {
 
   /** @throws WireError, after which the connection must be closed */
   push(chunk: Buffer): void {
+    // Only the bytes that complete the held frame are copied. The frames after it are read in place.
+    let rest = chunk;
+    while (this.#heldBytes > 0 && this.#heldBytes + rest.length > this.#wanted) {
+      const missingBytes = this.#wanted - this.#heldBytes;
+      this.#add(rest.subarray(0, missingBytes));
+      rest = rest.subarray(missingBytes);
+    }
+    this.#add(rest);
+  }
+
+  #add(chunk: Buffer): void {
     this.#held.push(chunk);
     this.#heldBytes += chunk.length;
     if (this.#heldBytes < this.#wanted && this.#held.length < MAX_CHUNKS) return;
