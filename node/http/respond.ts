@@ -1,8 +1,9 @@
 /** Writes a reply with one flat header list and one body write. */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { DIRECTION_STATUS } from '../../shared/http/virtual-agent.ts';
+import { LARGE_RESPONSE_BYTES } from '../../shared/load/limits.ts';
 import { connectionOf } from '../../shared/node/connection.ts';
 import { fitsOneWrite, MIN_SLICE_BYTES, socketSink, writeSlices } from '../../shared/node/response-bodies.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
@@ -80,7 +81,7 @@ function write(
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
   if (isDirect) writeResponse(response, reply.status, headers, body, length);
   else if (known !== undefined && reply.status === 200 && typeof body !== 'string') {
-    const digest = digestOf(headers, body);
+    const digest = digestOf(headers, body, known);
     if (digest === known) response.respond(304, [], NO_BYTES, 0);
     else response.respond(200, [...headers, DIGEST_HEADER, digest], body, length);
   } else response.respond(reply.status, headers, body, length);
@@ -89,11 +90,15 @@ function write(
 /** Memoized by the identity of the body, which the read cache shares among requests. */
 const digests = new WeakMap<Uint8Array, { readonly headers: readonly string[]; readonly digest: string }>();
 
-function digestOf(headers: readonly string[], body: Uint8Array): string {
+/** The hash of the headers and, after a dot, that of the body. Without the second, it matches no response. */
+function digestOf(headers: readonly string[], body: Uint8Array, known: string): string {
   const last = digests.get(body);
   if (last?.headers.length === headers.length && last.headers.every((part, i) => part === headers[i]))
     return last.digest;
-  const digest = createHash('sha256').update(JSON.stringify(headers)).update(body).digest('base64url');
+  const start = `${hash('sha256', JSON.stringify(headers), 'base64url').slice(0, 22)}.`;
+  // A result that changed between the last two reads will probably do so again.
+  if (body.length > LARGE_RESPONSE_BYTES && known.includes('.') && !known.startsWith(start)) return start;
+  const digest = start + hash('sha256', body, 'base64url');
   digests.set(body, { headers, digest });
   return digest;
 }
