@@ -1,8 +1,8 @@
 /** `/v1/kv/:key`. The key is the decoded path after the prefix. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { LARGE_RESPONSE_BYTES } from '../../../shared/load/limits.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
+import { valueBytes } from '../../lib/kv-values.ts';
 import type { JsonReply } from '../../rpc/backend.ts';
 import { type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { KV_READ, serveRead, serveValue } from '../read.ts';
@@ -38,18 +38,7 @@ const RAW_VALUE_HEADERS = [
 function rawReply(entries: readonly KvEntry[], headers: readonly string[]): Reply {
   const entry = entries[0];
   if (entry === undefined) return { ...NOT_FOUND, headers };
-  return { status: 200, headers: [...RAW_VALUE_HEADERS, ...headers], body: decodedValue(entry) };
-}
-
-const decodedValues = new WeakMap<KvEntry, WeakRef<Uint8Array>>();
-
-/** A change wakes all watchers of a key at once, and a copy for each would outrun garbage collection. */
-function decodedValue(entry: KvEntry): Uint8Array {
-  const known = decodedValues.get(entry)?.deref();
-  if (known !== undefined) return known;
-  const value = Buffer.from(entry.Value ?? '', 'base64');
-  if (value.length > LARGE_RESPONSE_BYTES) decodedValues.set(entry, new WeakRef(value));
-  return value;
+  return { status: 200, headers: [...RAW_VALUE_HEADERS, ...headers], body: valueBytes(entry) };
 }
 
 function rendered(reply: JsonReply, headers: readonly string[]): Reply {

@@ -2,6 +2,7 @@
 
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import type { Lock } from '../../../shared/model/ui.ts';
+import { withLazyValue } from '../../lib/kv-values.ts';
 import { LazyList } from '../../lib/lazy-list.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { byteText, fromByteText, keysFrom } from '../collections/byte-text.ts';
@@ -17,11 +18,19 @@ export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
   const bytes = byteText(key);
   const record = tables.kv.get(bytes);
   return {
-    value: record === undefined ? [] : [entryOf(record)],
+    value: record === undefined ? [] : [singleEntryOf(record)],
     indexOf: (now) => record?.modifyIndex ?? tableIndex(now, 'kvs'),
     topics: [topic.kvKey(key)],
     weightBytes: record === undefined ? ENTRY_WEIGHT_BYTES : weightOf(record),
   };
+}
+
+/** A reader of the raw value needs no base64. */
+function singleEntryOf(record: KvRecord): KvEntry {
+  const { value } = record;
+  return typeof value === 'string'
+    ? entryOf(record)
+    : withLazyValue(entryOf({ ...record, value: '' }), value);
 }
 
 /** Whether the caller may read the key. */
