@@ -1,9 +1,9 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { build, defineConfig, type Options } from 'tsup';
 import { NOTICES_FILE } from './node/cli/license-notices.ts';
-import { collectNotices, formatNotices, type Notices } from './packaging/notices.ts';
+import { collectNotices, formatNotices, type Notices, type Plugin } from './packaging/notices.ts';
 import { sourceDateSeconds } from './packaging/source-date.ts';
 import { UI_FILE_TYPES } from './shared/http/ui-bundle.ts';
 import { REQUIREMENTS } from './shared/model/api/requirements.ts';
@@ -15,7 +15,7 @@ const noticesPlugin = collectNotices(notices, () =>
   writeFileSync(`dist/${NOTICES_FILE}`, formatNotices(notices)),
 );
 /** The declarations that this table derives from would bring along every schema. */
-const requirementsPlugin: NonNullable<Options['esbuildPlugins']>[number] = {
+const requirementsPlugin: Plugin = {
   name: 'evaluate-requirements',
   setup: ({ onLoad }) =>
     onLoad({ filter: /api[\\/]requirements\.ts$/ }, () => ({
@@ -141,6 +141,42 @@ const agentAndCli = {
   esbuildPlugins: [noticesPlugin, requirementsPlugin],
   env: { PROCONSUL_BUILD_DATE: `${new Date(sourceDateSeconds() * 1000).toISOString().slice(0, 19)}Z` },
 };
+/** What nearly every command needs, relative to `node/`. */
+const IMPORT_CLI_CORE = `import './cli/root.ts'; import './cli/run-process.ts'; import './cli/client-command.ts';`;
+/**
+ * esbuild makes a chunk for each set of entry points that share a module, so a short command would load 24 files. If `main` and
+ * every target of `import()` depend on the whole core, it becomes one chunk.
+ */
+const cliCorePlugin: Plugin = {
+  name: 'share-cli-core',
+  setup({ onLoad, onResolve }) {
+    const namespace = 'with-core';
+    onLoad({ filter: /node[\\/]main\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8') + IMPORT_CLI_CORE,
+      loader: 'ts',
+    }));
+    onResolve({ filter: /\.ts$/ }, ({ kind, path, resolveDir }) =>
+      kind === 'dynamic-import'
+        ? { path: relative('node', resolve(resolveDir, path)), namespace }
+        : undefined,
+    );
+    onLoad({ filter: /./, namespace }, ({ path }) => ({
+      contents: `${IMPORT_CLI_CORE}export * from ${JSON.stringify(`./${path}`)};`,
+      resolveDir: resolve('node'),
+    }));
+  },
+};
+/** Importing a built-in module evaluates all of its lazy exports, which for these two loads 20 more modules. */
+const lazyBuiltinsPlugin: Plugin = {
+  name: 'lazy-builtins',
+  setup({ onLoad, onResolve }) {
+    const namespace = 'builtin';
+    onResolve({ filter: /^node:(fs|stream)$/ }, ({ path }) => ({ path, namespace }));
+    onLoad({ filter: /./, namespace }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule('${path}');`,
+    }));
+  },
+};
 for (const dir of [agentAndCli.outDir, 'dist/gateway-library'])
   await rm(dir, { recursive: true, force: true });
 
@@ -157,6 +193,8 @@ export default defineConfig([
         setup: ({ onResolve }) =>
           onResolve({ filter: /agent-command\.ts$/ }, () => ({ path: './agent-command.js', external: true })),
       },
+      cliCorePlugin,
+      lazyBuiltinsPlugin,
     ],
   },
   {
