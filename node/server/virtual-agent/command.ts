@@ -2,11 +2,7 @@
 
 import { SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import type { ItemKind } from '../../../shared/model/final-removals.ts';
-import type {
-  FloatingCheckChange,
-  FloatingDeregistration,
-  FloatingRegistration,
-} from '../../../shared/model/floating.ts';
+import type { FloatingCheckChange, FloatingDeregistration } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { Steps } from '../../lib/steps.ts';
 import type { VirtualOutcome } from '../../rpc/virtual-agent-messages.ts';
@@ -23,11 +19,12 @@ import {
 } from '../../state/floating/floating.ts';
 import type { Origin } from '../../state/records.ts';
 import { logCommand } from '../commands/commands.ts';
+import { type LoggedRegistration, restoredRegistration } from './logged-registration.ts';
 
 export type FloatingWrite =
   | {
       readonly kind: 'register';
-      readonly registration: FloatingRegistration;
+      readonly registration: LoggedRegistration;
       readonly gateway: string;
       readonly origin?: Omit<Origin, 'index'>;
     }
@@ -88,7 +85,11 @@ function deregistrationOf({ id, isFinal, kind, node }: Drop) {
 function apply(change: Change, write: FloatingWrite): void {
   switch (write.kind) {
     case 'register':
-      return void placeFloating({ ...change, admitsMetaKeys: true }, write.registration, write);
+      return void placeFloating(
+        { ...change, admitsMetaKeys: true },
+        restoredRegistration(write.registration),
+        write,
+      );
     case 'patch':
       return void patchFloating(change, write.update);
     case 'checks': {

@@ -42,6 +42,7 @@ import type { HandlerContext } from '../handlers.ts';
 import { floatingAdmission } from '../meta-key-admission.ts';
 import type { Agents } from './agents.ts';
 import type { FloatingWrite } from './command.ts';
+import { loggedRegistration } from './logged-registration.ts';
 import type { Copy } from './question.ts';
 
 export interface WriteSources {
@@ -97,7 +98,7 @@ export function prepareRegistration(
     ...(!request.selection.isDirect && { stays: true }),
   };
   sources.authorize(floatingRegister, wanted);
-  const registration = admittedRegistration(wanted, context, tables);
+  const registration = loggedRegistration(admittedRegistration(wanted, context, tables));
   if (cas !== undefined && cas !== (record?.generation ?? 0)) throw serviceModified();
   // A caller that sends `cas` has read the instance that it replaces.
   const warnings = mistakesOf(definition, cas === undefined ? former?.Address : undefined).map(

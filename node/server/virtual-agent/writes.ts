@@ -29,6 +29,7 @@ import {
   type WriteSources,
 } from './floating-writes.ts';
 import { type Incident, incidentOf } from './incidents.ts';
+import { registeredId } from './logged-registration.ts';
 import { directionOf, refusalOf } from './outcomes.ts';
 import type { Copy, Question } from './question.ts';
 import { resolve } from './resolve.ts';
@@ -209,17 +210,22 @@ function unknownError(sources: WriteSources, change: InstanceChange, { id, kind 
 }
 
 function serviceIdIn(write: FloatingWrite | undefined): string {
-  if (write?.kind === 'register') return write.registration.parts[0]?.service.ID ?? '';
+  if (write?.kind === 'register') return registeredId(write.registration);
   if (write?.kind === 'checks') return write.wanted.id;
   return (write?.kind === 'patch' ? write.update.id : write?.request.id) ?? '';
 }
 
 function routesOf(...records: readonly (FloatingRecord | undefined)[]): Pick<Placed, 'Checks' | 'Shared'> {
-  const checks = records.flatMap((record) => record?.parts.flatMap((part) => part.checks) ?? []);
-  const ids = checks.flatMap(({ check, definition }) => (hasTtl(definition) ? check.CheckID : []));
+  const [Checks, Shared]: [string[], string[]] = [[], []];
+  const announce = (ids: string[], id: string) => {
+    if (ids.length < MAX_ANNOUNCED_CHECKS && !ids.includes(id)) ids.push(id);
+  };
   const prefix = itemKey('check', '');
-  const items = records.flatMap((record) => record?.origin?.sharedIds ?? []);
-  const shared = items.flatMap((item) => (item.startsWith(prefix) ? item.slice(prefix.length) : []));
-  const few = (all: readonly string[]) => [...new Set(all)].slice(0, MAX_ANNOUNCED_CHECKS);
-  return { Checks: few(ids), ...(shared.length > 0 && { Shared: few(shared) }) };
+  for (const record of records) {
+    for (const { checks } of record?.parts ?? [])
+      for (const { check, definition } of checks) if (hasTtl(definition)) announce(Checks, check.CheckID);
+    for (const item of record?.origin?.sharedIds ?? [])
+      if (item.startsWith(prefix)) announce(Shared, item.slice(prefix.length));
+  }
+  return Shared.length > 0 ? { Checks, Shared } : { Checks };
 }
