@@ -10,7 +10,7 @@ export function byRendezvous<T>(
   candidates: readonly T[],
   nameOf: (candidate: T) => string,
 ): T[] {
-  const seed = hashText(hashText(0x811c9dc5, key), '\0');
+  const seed = seedOf(key);
   const scored = candidates.map((candidate) => {
     const name = nameOf(candidate);
     return { candidate, name, score: finish(hashText(seed, name)) };
@@ -18,6 +18,27 @@ export function byRendezvous<T>(
   return scored
     .sort((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1))
     .map(({ candidate }) => candidate);
+}
+
+/** The first of `byRendezvous`, without sorting the others. */
+export function firstByRendezvous<T>(
+  key: string,
+  candidates: readonly T[],
+  nameOf: (candidate: T) => string,
+): T | undefined {
+  const seed = seedOf(key);
+  let best: { candidate: T; name: string; score: number } | undefined;
+  for (const candidate of candidates) {
+    const name = nameOf(candidate);
+    const score = finish(hashText(seed, name));
+    if (best === undefined || score > best.score || (score === best.score && name < best.name))
+      best = { candidate, name, score };
+  }
+  return best?.candidate;
+}
+
+function seedOf(key: string): number {
+  return hashText(hashText(0x811c9dc5, key), '\0');
 }
 
 /** FNV-1a over UTF-16 code units, 32 bits. */

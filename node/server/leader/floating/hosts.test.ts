@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { fakeMember } from '../../testing/fake-gossip.ts';
 import { Harness } from '../../testing/harness.ts';
-import { betterHosts, hostsOf, successors, witnesses } from './hosts.ts';
+import { betterHosts, firstSuccessor, hostsOf, successors, witnesses } from './hosts.ts';
 
 const host = (name, traits) => ({
   name,
@@ -27,6 +27,26 @@ test('an agent that the servers refuse as outdated gets no service', () => {
   );
   const hosts = hostsOf(members, { datacenter: 'dc1' }, new Harness().store.tables);
   expect(names(successors(on('gone'), hosts))).toBe('c10');
+});
+
+test('the first successor is the best of all, whatever the agents and the service are', () => {
+  const traits = [
+    {},
+    { isDraining: true },
+    { isHealthy: false },
+    { runsScripts: true },
+    { address: '192.0.2.1' },
+  ];
+  const definitions = [{ TCP: 'x:1' }, SCRIPT, { DockerContainerID: 'c', ...SCRIPT }, { AliasService: 'db' }];
+  for (let n = 0; n < traits.length ** 4; n++) {
+    const hosts = ['s1', 's2', 'c1', 'c2'].map((name, at) =>
+      host(name, traits[Math.floor(n / traits.length ** at) % traits.length]),
+    );
+    for (const definition of definitions) {
+      const record = { ...on(n % 3 === 0 ? 'c1' : '', definition), id: `web-${n}` };
+      expect(firstSuccessor(record, hosts)).toBe(successors(record, hosts)[0]);
+    }
+  }
 });
 
 test('a service leaves a server for a client agent, and then stays', () => {

@@ -1,6 +1,6 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
-import { byRendezvous } from '../../../../shared/floating/rendezvous.ts';
+import { byRendezvous, firstByRendezvous } from '../../../../shared/floating/rendezvous.ts';
 import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
 import { isMachineCheck, machineAt } from '../../../../shared/instances/machine-checks.ts';
@@ -61,9 +61,28 @@ export function hostsOf(
 
 /** Where a failed agent's service may go, best first. Any willing agent is better than none. */
 export function successors(record: FloatingRecord, hosts: readonly Host[]): Host[] {
+  const { preferences, willing } = succession(record, hosts);
+  return preferences.reduceRight(
+    (order, isPreferred) => preferring(isPreferred, order),
+    ranked(record, willing),
+  );
+}
+
+/** The first of `successors`, without ranking the others. */
+export function firstSuccessor(record: FloatingRecord, hosts: readonly Host[]): Host | undefined {
+  const { preferences, willing } = succession(record, hosts);
+  const best = [...preferences, isClient].reduce((left, isPreferred) => {
+    const preferred = left.filter(isPreferred);
+    return preferred.length > 0 ? preferred : left;
+  }, willing);
+  return firstByRendezvous(hashedId(record), best, nameOf);
+}
+
+/** The strongest preference comes first. */
+function succession(record: FloatingRecord, hosts: readonly Host[]) {
   const willing = othersThan(record, hosts).filter(({ isDraining }) => !isDraining);
   const homes = homesOf(record, willing);
-  return preferring((host) => homes.includes(host), preferring(fitFor(record), ranked(record, willing)));
+  return { willing, preferences: [(host: Host) => homes.includes(host), fitFor(record)] };
 }
 
 /** The address of the machine to which a check ties the service, if it has such a check. */
@@ -186,16 +205,17 @@ export function preferring<T>(isPreferred: (item: T) => boolean, items: readonly
   return [...items.filter(isPreferred), ...items.filter((item) => !isPreferred(item))];
 }
 
-/**
- * Client agents first, each group by rendezvous hash. A service follows the
- * target of its alias check.
- */
+/** Client agents first, each group by rendezvous hash. */
 function ranked(record: FloatingRecord, hosts: readonly Host[]): Host[] {
-  const id = localAliasOf(record) ?? record.id;
-  return preferring(
-    ({ isServer }) => !isServer,
-    byRendezvous(id, hosts, ({ name }) => name),
-  );
+  return preferring(isClient, byRendezvous(hashedId(record), hosts, nameOf));
+}
+
+const isClient = ({ isServer }: Host): boolean => !isServer;
+const nameOf = ({ name }: Host): string => name;
+
+/** A service follows the target of its alias check. */
+function hashedId(record: FloatingRecord): string {
+  return localAliasOf(record) ?? record.id;
 }
 
 function othersThan({ node }: FloatingRecord, hosts: readonly Host[]): Host[] {

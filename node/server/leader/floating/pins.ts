@@ -36,10 +36,12 @@ export function localAliasOf(record: FloatingRecord): string | undefined {
 
 /** Leaves out a sidecar's alias of its own service, which moves with it. */
 function aliasesOf({ parts }: FloatingRecord): { readonly id: string; readonly isLocal: boolean }[] {
-  return parts
-    .flatMap(({ checks }) => checks)
-    .flatMap(({ definition }) =>
-      definition?.AliasService ? { id: definition.AliasService, isLocal: !definition.AliasNode } : [],
-    )
-    .filter(({ id }) => !parts.some(({ service }) => service.ID === id));
+  const aliases = [];
+  for (const { checks } of parts)
+    for (const { definition } of checks) {
+      const id = definition?.AliasService;
+      if (id && !parts.some(({ service }) => service.ID === id))
+        aliases.push({ id, isLocal: !definition.AliasNode });
+    }
+  return aliases;
 }

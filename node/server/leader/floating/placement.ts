@@ -10,7 +10,7 @@ import { nameKey } from '../../../state/collections/byte-text.ts';
 import { isNodeFailed, isTaken } from '../../../state/floating/floating.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { mayHost } from '../../floating-hosts.ts';
-import { fitFor, type Host, homesOf, machineOf, successors } from './hosts.ts';
+import { firstSuccessor, fitFor, type Host, homesOf, machineOf, successors } from './hosts.ts';
 import type { FloatingParts } from './parts.ts';
 
 /** The members by name, in any status. */
@@ -50,10 +50,15 @@ export function chooseHost(
   const home = machine === undefined ? undefined : hosts.all().find(({ address }) => address === machine);
   const unwilling = home && live(home.name);
   if (unwilling !== undefined) return unwilling;
+  const allowed = (name: string) => (mayHost(context, name) ? live(name) : undefined);
+  const first = firstSuccessor(record, hosts.all());
+  const ideal =
+    first && wishesOf(floating, record, [first], members).every((wish) => wish(first)) && allowed(first.name);
+  if (ideal) return ideal;
   const names = candidates(floating, record, receiver, members).map(({ name }) => name);
   // Draining agents are the last resort.
   for (const name of [...names, receiver, ...hosts.all().map((host) => host.name)]) {
-    const member = mayHost(context, name) ? live(name) : undefined;
+    const member = allowed(name);
     if (member !== undefined) return member;
   }
   throw new ConsulError('refused', 503, NO_HOST);
@@ -75,22 +80,14 @@ export async function decline(
 
 /** The willing agents, best first. */
 function candidates(
-  { context, hosts, mailboxes }: FloatingParts,
+  floating: FloatingParts,
   record: FloatingRecord,
   receiver: string,
   members: Members,
 ): Host[] {
-  const tables = context.tables();
+  const { hosts, mailboxes } = floating;
   const ranked = successors(record, hosts.all());
-  const [homes, isFit] = [homesOf(record, ranked), fitFor(record)];
-  const wishes: ((host: Host) => boolean)[] = [
-    ({ key }) => !record.parts.some((part) => isTaken(tables, key, part)),
-    (host) => homes.length === 0 || homes.includes(host),
-    isFit,
-    ({ name }) => mailboxes.isResponsive(name),
-    // A returning agent first drops what has been removed in its absence.
-    ({ name }) => absentItemsOf(tables, members.get(name)?.tags.id ?? '', name).length === 0,
-  ];
+  const wishes = wishesOf(floating, record, ranked, members);
   const [first] = ranked;
   if (first !== undefined && wishes.every((wish) => wish(first))) return ranked;
   const unmet = (host: Host) => [
@@ -101,4 +98,23 @@ function candidates(
     ranked.map((host) => [host, unmet(host).reduce((sum, isUnmet) => 2 * sum + Number(isUnmet), 0)]),
   );
   return ranked.toSorted((a, b) => (penalties.get(a) ?? 0) - (penalties.get(b) ?? 0));
+}
+
+/** What an agent should offer, most important first. */
+function wishesOf(
+  { context, mailboxes }: FloatingParts,
+  record: FloatingRecord,
+  willing: readonly Host[],
+  members: Members,
+): ((host: Host) => boolean)[] {
+  const tables = context.tables();
+  const homes = homesOf(record, willing);
+  return [
+    ({ key }) => !record.parts.some((part) => isTaken(tables, key, part)),
+    (host) => homes.length === 0 || homes.includes(host),
+    fitFor(record),
+    ({ name }) => mailboxes.isResponsive(name),
+    // A returning agent first drops what has been removed in its absence.
+    ({ name }) => absentItemsOf(tables, members.get(name)?.tags.id ?? '', name).length === 0,
+  ];
 }
