@@ -120,15 +120,17 @@ function floatingCopy(tables: Tables, { id, kind }: Pick<Subject, 'id' | 'kind'>
 /** A whole fleet may share an ID. A request needs only the instances that it may mean, and a few others to name. */
 function derivedCopies(tables: Tables, subject: Subject, { caller, suffixes }: Likely): Found[] {
   const { action, id, kind } = subject;
+  const prefix = `${id}@`;
+  const derived = keysFrom(nameKey(prefix));
+  if (!indexOf(tables, kind).hasMoreThan(0, derived)) return [];
   const sharing = (ids: Iterable<string>) =>
     [...ids]
       .flatMap((stored) => floatingCopy(tables, { id: stored, kind }))
       .filter((copy) => shares(copy, subject));
   const ids = new Set(suffixes.map((suffix) => derivedId(id, suffix)));
   if (action === 'heartbeat' && sharing(ids).length > 0) return sharing(ids);
-  const prefix = `${id}@`;
   let others = 0;
-  indexOf(tables, kind).scan(keysFrom(nameKey(prefix)), ({ origin, parts }) => {
+  indexOf(tables, kind).scan(derived, ({ origin, parts }) => {
     if ((caller === undefined || origin?.caller !== caller) && ++others > MAX_OTHERS)
       return action !== 'register';
     for (const { checks, service } of parts)

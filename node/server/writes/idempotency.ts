@@ -184,8 +184,6 @@ function conflict(text: string): ConsulError {
   return new ConsulError('conflict', 409, text);
 }
 
-const byCodeUnits = (a: string, b: string): number => (a < b ? -1 : 1);
-
 /** Ignores the order of fields, undefined fields, and the difference between a number and a bigint. */
 function canonicalText(value: unknown): string {
   if (typeof value === 'string') return `${value.length}"${value}`;
@@ -193,7 +191,7 @@ function canonicalText(value: unknown): string {
   if (value instanceof Uint8Array) return `<${hash('sha256', value, 'base64')}>`;
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;
   let text = '{';
-  for (const name of Object.keys(value).sort(byCodeUnits)) {
+  for (const name of Object.keys(value).sort()) {
     const field: unknown = Reflect.get(value, name);
     if (field !== undefined) text += `${name.length}"${name}${canonicalText(field)},`;
   }

@@ -5,7 +5,7 @@ export class KeyedQueue {
   readonly #last = new Map<string, Promise<void>>();
 
   async run<T>(keys: readonly string[], task: () => Promise<T>): Promise<T> {
-    const earlier = keys.flatMap((key) => this.#last.get(key) ?? []);
+    const earlier = keys.map((key) => this.#last.get(key)).filter((last) => last !== undefined);
     const { promise, resolve } = Promise.withResolvers<void>();
     for (const key of keys) this.#last.set(key, promise);
     try {

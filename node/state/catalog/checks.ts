@@ -38,6 +38,7 @@ export const CRITICAL = 'critical';
 export const PASSING = 'passing';
 const PENDING = 'pending';
 export const SERF_HEALTH = 'serfhealth';
+const ANY_STATE = topic.checksInState('any');
 
 /**
  * Adds or changes a check.
@@ -103,7 +104,8 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
   if (isUnchanged) return ended;
   if (existing !== undefined) captureCheck(change, nodeKey, existing, check);
   if (existing !== undefined && hasSameOwner(existing, check)) {
-    if (!passes(existing)) tables.checksNotPassing.delete(stateKey(existing, key));
+    if (!passes(existing) && existing.Status !== check.Status)
+      tables.checksNotPassing.delete(stateKey(existing, key));
     change.watches.touch(topic.checksInState(existing.Status));
   } else if (existing !== undefined) {
     unindexCheck(tables, nodeKey, existing);
@@ -111,12 +113,13 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
     yield* touchCheck(change, nodeKey, existing);
   }
   const isNewTtl = check.Type === 'ttl' && existing?.Type !== 'ttl';
-  indexCheck(tables, nodeKey, check);
+  indexCheck(tables, nodeKey, check, key);
   raiseTable(tables, 'checks', index);
   if (isNewTtl && tables.nodesByCheckId.hasMoreThan(1, keysUnder(nameKey(check.CheckID))))
     change.watches.touch(topic.heartbeatRoutes);
-  yield* touchCheck(change, nodeKey, check);
-  recordStatusChange(change, existing, check);
+  if (instance === undefined) yield* touchCheck(change, nodeKey, check);
+  else touchServiceCheck(change, check, instance);
+  recordStatusChange(change, existing, check, instance?.service.Address || node.node.Address);
   return ended;
 }
 
@@ -134,26 +137,30 @@ export function* deleteCheck(change: Change, nodeKey: string, checkId: string): 
   recordStatusChange(change, existing, undefined);
 }
 
-/** Adds a history entry if the status or the reason for a failure differs. Undefined stands for a check that does not exist. */
+/**
+ * Adds a history entry if the status or the reason for a failure differs. Undefined stands for a check that does not exist.
+ *
+ * @param address of the instance or else its node, by default from the catalog
+ */
 export function recordStatusChange(
   change: Change,
   before: HealthCheck | undefined,
   after: HealthCheck | undefined,
-  removedAddress?: string,
+  address?: string,
 ): void {
   const check = after ?? before;
   if (check === undefined) return;
   // With `discard_check_output` a failure looks pending too, so no check returns to that status.
   const From = after?.Output !== '' && isPending(change.tables, before) ? PENDING : before?.Status;
   const To = before === undefined && isPending(change.tables, after) ? PENDING : after?.Status;
-  const endOf = (each: HealthCheck | undefined) =>
-    clusterLevel(change.tables) >= TIMED_MAINTENANCE_LEVEL ? maintenanceEndOf(each) : undefined;
-  const end = endOf(after);
-  if (From === To && end === endOf(before) && !failsDifferently(change.tables, before, check)) return;
+  const hasEnds = clusterLevel(change.tables) >= TIMED_MAINTENANCE_LEVEL;
+  const end = hasEnds ? maintenanceEndOf(after) : undefined;
+  const formerEnd = hasEnds ? maintenanceEndOf(before) : undefined;
+  if (From === To && end === formerEnd && !failsDifferently(change.tables, before, check)) return;
   const hasReason = isMaintenanceCheck(check) && clusterLevel(change.tables) >= 4;
-  const hasExpired = after === undefined && Date.parse(endOf(before) ?? '') <= change.nowMs;
+  const hasExpired = after === undefined && Date.parse(formerEnd ?? '') <= change.nowMs;
   const reason = (hasReason ? after?.Notes : after?.Output) ?? '';
-  const detail = hasExpired ? `Reached its end, ${endOf(before)}` : end ? `Until ${end}: ${reason}` : reason;
+  const detail = hasExpired ? `Reached its end, ${formerEnd}` : end ? `Until ${end}: ${reason}` : reason;
   const isCondensed = !hasReason && To !== 'passing' && clusterLevel(change.tables) >= 6;
   record(change, 'health', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Node: check.Node,
@@ -163,7 +170,7 @@ export function recordStatusChange(
     From: From ?? '',
     To: To ?? '',
     Detail: firstLineOf(isCondensed ? withLeadingReason(detail) : detail),
-    Address: removedAddress ?? addressOf(change.tables, check),
+    Address: address ?? addressOf(change.tables, check),
   });
 }
 
@@ -215,9 +222,13 @@ export function checksOn(tables: Tables, nodeKey: string): HealthCheck[] {
 }
 
 /** Stores a check in its table and indexes, and attaches it to its node or instance. */
-export function indexCheck(tables: Tables, nodeKey: string, check: HealthCheck): void {
+export function indexCheck(
+  tables: Tables,
+  nodeKey: string,
+  check: HealthCheck,
+  key = compoundKey(nodeKey, nameKey(check.CheckID)),
+): void {
   const id = nameKey(check.CheckID);
-  const key = compoundKey(nodeKey, id);
   const previous = tables.checks.set(key, check);
   if (previous === undefined) tables.nodesByCheckId.set(compoundKey(id, nodeKey), nodeKey);
   if (!passes(check)) tables.checksNotPassing.set(stateKey(check, key), check);
@@ -289,22 +300,28 @@ function instanceOf(tables: Tables, nodeKey: string, serviceId: string): Instanc
  * node.
  */
 function* touchCheck(change: Change, nodeKey: string, check: HealthCheck): Steps<void> {
-  const { tables, watches } = change;
-  watches.touch(topic.nodeChecks(check.Node));
-  watches.touch(topic.checksInState('any'));
-  watches.touch(topic.checksInState(check.Status));
-  if (check.ServiceID === '') {
-    if (change.touchedNodes?.has(nodeKey)) return;
-    change.touchedNodes?.add(nodeKey);
-    yield* tables.instances.scanInSteps(keysUnder(nodeKey), (instance) => {
-      raiseInstance(change, instance);
-      touchHealth(change, instance.service);
-    });
-    return;
-  }
-  watches.touch(topic.serviceChecks(check.ServiceName));
-  const instance = tables.instances.get(compoundKey(nodeKey, nameKey(check.ServiceID)));
+  const { instances } = change.tables;
+  if (check.ServiceID !== '')
+    return touchServiceCheck(change, check, instances.get(compoundKey(nodeKey, nameKey(check.ServiceID))));
+  touchCheckLists(change, check);
+  if (change.touchedNodes?.has(nodeKey)) return;
+  change.touchedNodes?.add(nodeKey);
+  yield* instances.scanInSteps(keysUnder(nodeKey), (instance) => {
+    raiseInstance(change, instance);
+    touchHealth(change, instance.service);
+  });
+}
+
+function touchServiceCheck(change: Change, check: HealthCheck, instance: InstanceRecord | undefined): void {
+  touchCheckLists(change, check);
+  change.watches.touch(topic.serviceChecks(check.ServiceName));
   if (instance === undefined) return;
   raiseInstance(change, instance);
   touchHealth(change, instance.service);
+}
+
+function touchCheckLists({ watches }: Change, { Node, Status }: HealthCheck): void {
+  watches.touch(topic.nodeChecks(Node));
+  watches.touch(ANY_STATE);
+  watches.touch(topic.checksInState(Status));
 }

@@ -3,6 +3,7 @@
  * not part of snapshots, so servers may remember different amounts.
  */
 
+import { isSameData } from '../../../shared/collections/same-data.ts';
 import type { InstanceName } from '../../../shared/model/catalog.ts';
 import type { Change } from '../change.ts';
 import { compoundKey, exactKey, nameKey } from '../collections/byte-text.ts';
@@ -18,17 +19,10 @@ export const MAX_CHANGES = 512;
 /** Raises the index of an instance's service, because the instance, its node or one of their checks has changed. */
 export function raiseInstance({ tables, index }: Change, { nodeKey, service }: InstanceRecord): void {
   const { ID: ServiceID, Service: ServiceName } = service;
-  const key = nameKey(ServiceName);
   const isLarge = (tables.serviceTags.get(exactKey(ServiceName))?.count ?? 0) >= MIN_INSTANCES;
   const node = isLarge ? tables.nodes.get(nodeKey) : undefined;
-  if (node === undefined) tables.instanceChanges.delete(key);
-  else {
-    const { sinceIndex, changes } = tables.instanceChanges.get(key) ?? unchanged(tables, ServiceName);
-    const dropped = changes.length < MAX_CHANGES ? undefined : changes[0];
-    const kept = changes.slice(dropped === undefined ? 0 : 1);
-    kept.push({ index, name: { Node: node.node.Node, ServiceID, ServiceName } });
-    tables.instanceChanges.set(key, { sinceIndex: dropped?.index ?? sinceIndex, changes: kept });
-  }
+  if (node === undefined) tables.instanceChanges.delete(nameKey(ServiceName));
+  else noteChange(tables, index, { Node: node.node.Node, ServiceID, ServiceName });
   raiseService(tables, ServiceName, index);
 }
 
@@ -54,6 +48,18 @@ export function withOnlyInstances(tables: Tables, names: readonly InstanceName[]
     if (instance !== undefined) instancesByName.set(key, instance);
   }
   return { ...tables, instancesByName };
+}
+
+function noteChange(tables: Tables, index: number, name: InstanceName): void {
+  const key = nameKey(name.ServiceName);
+  const { sinceIndex, changes } = tables.instanceChanges.get(key) ?? unchanged(tables, name.ServiceName);
+  const last = changes.at(-1);
+  // A registration changes the instance, and then each of its checks.
+  if (last?.index === index && isSameData(last.name, name)) return;
+  const dropped = changes.length < MAX_CHANGES ? undefined : changes[0];
+  const kept = changes.slice(dropped === undefined ? 0 : 1);
+  kept.push({ index, name });
+  tables.instanceChanges.set(key, { sinceIndex: dropped?.index ?? sinceIndex, changes: kept });
 }
 
 /** Starts at the index that a read of the service reports now. */

@@ -473,7 +473,7 @@ function removeDropped(change: Change, record: FloatingRecord, before: FloatingR
 function storePart(change: Change, node: string, part: FloatingPart): FloatingPart {
   const { service, checks } = part;
   // A placement's keys were admitted when it was registered.
-  ensureService({ admitsMetaKeys: true, ...change }, node, service);
+  ensureService('admitsMetaKeys' in change ? change : { ...change, admitsMetaKeys: true }, node, service);
   for (const { check } of checks)
     runToCompletion(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
   const entry = change.tables.instances.get(compoundKey(nameKey(node), nameKey(service.ID)));

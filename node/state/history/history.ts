@@ -155,7 +155,9 @@ export function userOf(tables: Tables, token: Pick<AclToken, 'User'> | undefined
 /** Returns a copy of the first line, truncated if it is long. */
 export function firstLineOf(text: string): string {
   if (text === '') return '';
-  const line = text.trimStart().split('\n', 1)[0]?.trimEnd() ?? '';
+  const rest = text.trimStart();
+  const end = rest.indexOf('\n');
+  const line = (end < 0 ? rest : rest.slice(0, end)).trimEnd();
   return intern(
     line.length > MAX_DETAIL_LENGTH ? `${line.slice(0, MAX_DETAIL_LENGTH - 1).toWellFormed()}…` : line,
   );

@@ -204,8 +204,7 @@ export function packResult(result: unknown): StoredWriteResult {
   if (typeof result === 'boolean') return { result, bytes: 1 };
   if (typeof result === 'string' && result.length <= MAX_RESULT_BYTES)
     return { result, bytes: result.length };
-  // Copy, because the packer returns a view of a larger buffer.
-  const bytes = new Uint8Array(packr.pack(result));
+  const bytes = new Uint8Array(packr.packBriefly(result));
   return bytes.length > MAX_RESULT_BYTES
     ? { result: undefined, bytes: 1 }
     : { result: bytes, bytes: bytes.length };
