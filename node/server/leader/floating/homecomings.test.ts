@@ -59,7 +59,7 @@ function clusterWith(node: string, level: number) {
     for (; nowMs < 60_000; nowMs += 1000) for (const task of tasks) task.tick();
     return [...nodes];
   };
-  return { context, harness, hosts, members, tables, tried };
+  return { context, harness, hosts, members, parts, tables, tried };
 }
 
 test('a service stays away from its machine while a session depends on its check', () => {
@@ -68,6 +68,28 @@ test('a service stays away from its machine while a session depends on its check
   expect(tried()).toEqual([]);
   harness.write(sessionDestroy, { id });
   expect(tried()).toEqual(['home']);
+});
+
+test('later passes find a service that was tied before, and one that has been tied since', () => {
+  const { harness, parts } = clusterWith('away', 9);
+  const visited: string[] = [];
+  const homecomings = new Homecomings(parts, { isMoving: (id: string) => visited.push(id) > 0 });
+  const register = (definition: object) =>
+    harness.write(floatingRegister, {
+      node: { ...registration('away'), Address: ADDRESSES.away },
+      parts: [
+        floatingPart({ ...service('db', 'db'), Address: ADDRESSES.home }, [
+          { ...floatingCheck('db', 'db', 'passing'), definition },
+        ]),
+      ],
+      replaceChecks: true,
+    });
+  register({ TTL: 1e9 });
+  for (let n = 0; n < 3; n++) homecomings.tick();
+  expect(visited.splice(0)).toEqual(['web', 'web', 'web']);
+  register({ OSService: 'db' });
+  for (let n = 0; n < 2; n++) homecomings.tick();
+  expect(visited).toEqual(['web', 'db', 'web', 'db']);
 });
 
 test('a drain moves it to its machine despite the session', () => {

@@ -2,6 +2,7 @@
 
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
+import { restoredIndex, tableIndex } from '../../../state/table-indexes.ts';
 import { MOVES } from '../leader-metrics.ts';
 import { betterHosts, homesOf, isAwayFromHome, machineOf } from './hosts.ts';
 import type { LiveMover } from './live-mover.ts';
@@ -21,6 +22,8 @@ export class Homecomings {
   readonly #backoff = new MoveBackoff();
   /** The placements that the current pass has yet to visit. */
   #unvisited: FloatingRecord[] = [];
+  /** Those of the visited ones that are tied to a machine, and the index of the placements when the pass began. */
+  #pass = { tied: [] as FloatingRecord[], index: 0 };
 
   constructor(parts: FloatingParts, mover: LiveMover) {
     this.#parts = parts;
@@ -31,7 +34,7 @@ export class Homecomings {
   tick(): void {
     const { context, hosts } = this.#parts;
     const { floating } = context.tables();
-    if (this.#unvisited.length === 0) this.#unvisited = floating.values();
+    if (this.#unvisited.length === 0) this.#startPass();
     for (
       let steps = 0, moves = 0;
       steps < STEPS_PER_TICK && moves < MOVES_PER_TICK;
@@ -40,6 +43,7 @@ export class Homecomings {
       const visited = this.#unvisited.pop();
       if (visited === undefined) return;
       if (machineOf(visited) === undefined) continue;
+      this.#pass.tied.push(visited);
       steps += hosts.all().length;
       if (!isAwayFromHome(visited, hosts.all())) continue;
       const record = floating.get(nameKey(visited.id));
@@ -47,6 +51,14 @@ export class Homecomings {
       moves++;
       void this.#move(record);
     }
+  }
+
+  /** Only a change to the placements can tie another one to a machine. */
+  #startPass(): void {
+    const tables = this.#parts.context.tables();
+    const index = Math.max(tableIndex(tables, 'floating'), restoredIndex(tables));
+    this.#unvisited = index === this.#pass.index ? this.#pass.tied.reverse() : tables.floating.values();
+    this.#pass = { tied: [], index };
   }
 
   async #move(record: FloatingRecord): Promise<void> {
