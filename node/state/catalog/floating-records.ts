@@ -47,8 +47,8 @@ const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 /** Replaces the record with the same ID and notifies its old and new assigned agent. */
 export function storeFloating(change: Change, record: FloatingRecord): void {
   const before = change.tables.floating.get(nameKey(record.id));
-  if (before !== undefined) unindexFloating(change.tables, before);
-  indexFloating(change.tables, record);
+  if (before === undefined) indexFloating(change.tables, record);
+  else replaceFloating(change.tables, before, record);
   touch(change, record);
   if (before === undefined) touchAddressless(change, record);
   else {
@@ -72,12 +72,11 @@ export function storeWait(
     (each) => each.checkId !== checkId && record.parts.some((part) => hasCheck(part, each.checkId)),
   );
   if (wait !== undefined) waits.push(internDeep({ checkId, output, wait }));
-  unindexFloating(tables, record);
-  indexFloating(tables, waits.length === 0 ? rest : { ...rest, waits });
+  replaceFloating(tables, record, waits.length === 0 ? rest : { ...rest, waits });
 }
 
 function removeFloating(change: Change, record: FloatingRecord): void {
-  unindexFloating(change.tables, record);
+  replaceFloating(change.tables, record, undefined);
   touch(change, record);
   endSessionsOfGone(change, record);
 }
@@ -87,21 +86,29 @@ function removeFloating(change: Change, record: FloatingRecord): void {
  * unaffected.
  */
 function endSessionsOfGone(change: Change, { parts }: FloatingRecord): void {
+  if (change.tables.sessionsByCheck.size === 0) return;
   for (const { check } of parts.flatMap((part) => part.checks))
     if (!change.tables.floatingByCheck.get(nameKey(check.CheckID)))
       runToCompletion(invalidateSessionsOfCheck(change, CLUSTER, check.CheckID));
 }
 
-function unindexFloating(tables: Tables, record: FloatingRecord): void {
-  const key = nameKey(record.id);
-  tables.floating.delete(key);
-  tables.floatingByNode.delete(generationKey(record.node, record.generation, key));
-  countPlacement(tables, record, -1);
-  for (const { service, checks } of record.parts) {
-    tables.floatingByService.delete(nameKey(service.ID));
+/**
+ * Overwrites the entries that both records have, and deletes the others.
+ *
+ * @param after a new object with the same ID, or undefined for a removal
+ */
+function replaceFloating(tables: Tables, before: FloatingRecord, after: FloatingRecord | undefined): void {
+  const key = nameKey(before.id);
+  tables.floatingByNode.delete(generationKey(before.node, before.generation, key));
+  countPlacement(tables, before, -1);
+  if (after === undefined) tables.floating.delete(key);
+  else indexFloating(tables, after);
+  for (const { service, checks } of before.parts) {
+    const serviceKey = nameKey(service.ID);
+    if (tables.floatingByService.get(serviceKey) !== after) tables.floatingByService.delete(serviceKey);
     for (const { check } of checks) {
       const checkKey = nameKey(check.CheckID);
-      if (tables.floatingByCheck.get(checkKey) === record) tables.floatingByCheck.delete(checkKey);
+      if (tables.floatingByCheck.get(checkKey) === before) tables.floatingByCheck.delete(checkKey);
     }
   }
 }
@@ -132,7 +139,7 @@ export function withoutService(
   return [serviceId];
 }
 
-/** Inserts a record into the table and its indexes. The ID must not be present. */
+/** Inserts a record into the table and its indexes, without removing a former one. */
 export function indexFloating(tables: Tables, record: FloatingRecord): void {
   const key = nameKey(record.id);
   tables.floating.set(key, record);

@@ -20,10 +20,11 @@ export interface PlacedCheck extends FloatingCheck {
 export function findCheck(tables: Tables, checkId: string): PlacedCheck | undefined {
   const key = nameKey(checkId);
   const record = tables.floatingByCheck.get(key);
-  const found = record?.parts
-    .flatMap(({ checks }) => checks)
-    .find(({ check }) => nameKey(check.CheckID) === key);
-  return record && found && { ...found, record };
+  if (record === undefined) return undefined;
+  for (const { checks } of record.parts)
+    for (const { check, definition } of checks)
+      if (nameKey(check.CheckID) === key) return { check, definition, record };
+  return undefined;
 }
 
 /** A check of the port of the check's service. Null without an address, which would be its agent's. */
