@@ -24,9 +24,10 @@ export function* renderInParts(value: unknown, pretty: boolean): Parts {
   else yield { text: renderJson(materialize(value), pretty), lengthLeft: 0 };
 }
 
+/** A text is never split, so one long text is no reason to split what surrounds it. That would only copy it again. */
 function isLarge(value: unknown): boolean {
   const isContainer = typeof value === 'object' && value !== null && !('toJSON' in value);
-  return isContainer && encodedSize(value, CHUNK_SIZE) > CHUNK_SIZE;
+  return isContainer && encodedSize(value, CHUNK_SIZE, CHUNK_SIZE / 2) > CHUNK_SIZE;
 }
 
 /** Renders small items together, and a large one in parts of its own. @param container is not empty */
