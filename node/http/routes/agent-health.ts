@@ -50,7 +50,8 @@ async function byId(request: HttpRequest): Promise<Reply> {
   const service = agentOf(request).services().get(id);
   if (service === undefined) return notFound();
   await permit(request, 'agentHealthById', service.Service);
-  return show(ownInstance(request, service));
+  const [instance] = ownInstances(request, [service]);
+  return instance === undefined ? notFound() : show(instance);
 }
 
 async function byName(request: HttpRequest): Promise<Reply> {
@@ -58,8 +59,9 @@ async function byName(request: HttpRequest): Promise<Reply> {
   if (name === '') throw refused('Missing service Name');
   await permit(request, 'agentHealthByName', name);
   const own = () =>
-    [...agentOf(request).services().values()].flatMap((each) =>
-      each.Service === name ? ownInstance(request, each) : [],
+    ownInstances(
+      request,
+      [...agentOf(request).services().values()].filter((each) => each.Service === name),
     );
   const entries = (isVirtual(request) ? await allInstances(request, name) : own()).map((each) =>
     healthOf(request, each),
@@ -80,12 +82,13 @@ interface ServiceHealth {
   readonly Checks: unknown[];
 }
 
-/** The service's own checks and those of the node. */
-function ownInstance(request: HttpRequest, service: Service): ListedInstance {
-  const checks = [...agentOf(request).checks().values()].filter(
-    ({ ServiceID }) => ServiceID === service.ID || ServiceID === '',
-  );
-  return { service, checks };
+/** Each service with its own checks and those of the node. */
+function ownInstances(request: HttpRequest, services: readonly Service[]): ListedInstance[] {
+  const byId = new Map(services.map((service) => [service.ID, { service, checks: [] as HealthCheck[] }]));
+  for (const check of agentOf(request).checks().values())
+    if (check.ServiceID === '') for (const { checks } of byId.values()) checks.push(check);
+    else byId.get(check.ServiceID)?.checks.push(check);
+  return [...byId.values()];
 }
 
 function healthOf(request: HttpRequest, { checks, service }: ListedInstance): ServiceHealth {
