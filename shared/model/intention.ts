@@ -80,26 +80,29 @@ export function intentionsOf(
   entry: ConfigEntryDefinition & { readonly CreateIndex: number; readonly ModifyIndex: number },
 ): Intention[] {
   const { CreateIndex, ModifyIndex, Name } = entry;
-  return sourcesOf(entry).map((source) => ({
-    ...(source.LegacyID !== undefined && { ID: source.LegacyID }),
-    ...(source.Description !== undefined && { Description: source.Description }),
-    SourceNS: source.Namespace ?? DEFAULT_NAMESPACE,
-    SourceName: source.Name,
-    DestinationNS: DEFAULT_NAMESPACE,
-    DestinationName: Name,
-    ...(source.Partition !== undefined && { SourcePartition: source.Partition }),
-    ...(source.Peer !== undefined && { SourcePeer: source.Peer }),
-    ...(source.SamenessGroup !== undefined && { SourceSamenessGroup: source.SamenessGroup }),
-    SourceType: source.Type,
-    ...(source.Action !== undefined && { Action: source.Action }),
-    ...(source.Permissions !== undefined && { Permissions: source.Permissions }),
-    ...(source.LegacyMeta !== undefined && { Meta: source.LegacyMeta }),
-    Precedence: source.Precedence,
-    CreatedAt: source.LegacyCreateTime ?? NEVER,
-    UpdatedAt: source.LegacyUpdateTime ?? NEVER,
-    CreateIndex,
-    ModifyIndex,
-  }));
+  return sourcesOf(entry).map((source) => {
+    // Assigned in the order of the response, because conditional spreads are several times slower.
+    const intention: { -readonly [Field in keyof Intention]?: Intention[Field] } = {};
+    if (source.LegacyID !== undefined) intention.ID = source.LegacyID;
+    if (source.Description !== undefined) intention.Description = source.Description;
+    intention.SourceNS = source.Namespace ?? DEFAULT_NAMESPACE;
+    intention.SourceName = source.Name;
+    intention.DestinationNS = DEFAULT_NAMESPACE;
+    intention.DestinationName = Name;
+    if (source.Partition !== undefined) intention.SourcePartition = source.Partition;
+    if (source.Peer !== undefined) intention.SourcePeer = source.Peer;
+    if (source.SamenessGroup !== undefined) intention.SourceSamenessGroup = source.SamenessGroup;
+    intention.SourceType = source.Type;
+    if (source.Action !== undefined) intention.Action = source.Action;
+    if (source.Permissions !== undefined) intention.Permissions = source.Permissions;
+    if (source.LegacyMeta !== undefined) intention.Meta = source.LegacyMeta;
+    intention.Precedence = source.Precedence;
+    intention.CreatedAt = source.LegacyCreateTime ?? NEVER;
+    intention.UpdatedAt = source.LegacyUpdateTime ?? NEVER;
+    intention.CreateIndex = CreateIndex;
+    intention.ModifyIndex = ModifyIndex;
+    return intention as Intention;
+  });
 }
 
 const NEVER = '0001-01-01T00:00:00Z';
