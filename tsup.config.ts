@@ -141,8 +141,16 @@ const agentAndCli = {
   esbuildPlugins: [noticesPlugin, requirementsPlugin],
   env: { PROCONSUL_BUILD_DATE: `${new Date(sourceDateSeconds() * 1000).toISOString().slice(0, 19)}Z` },
 };
-/** What nearly every command needs, relative to `node/`. */
-const IMPORT_CLI_CORE = `import './cli/root.ts'; import './cli/run-process.ts'; import './cli/client-command.ts';`;
+/** What most commands need, relative to `node/`. */
+const IMPORT_CLI_CORE = [
+  'cli/root',
+  'cli/run-process',
+  'cli/client-command',
+  'cli/data-argument',
+  'cli-runtime/table',
+]
+  .map((name) => `import './${name}.ts';`)
+  .join('');
 /**
  * esbuild makes a chunk for each set of entry points that share a module, so a short command would load 24 files. If `main` and
  * every target of `import()` depend on the whole core, it becomes one chunk.
@@ -166,12 +174,12 @@ const cliCorePlugin: Plugin = {
     }));
   },
 };
-/** Importing a built-in module evaluates all of its lazy exports, which for these two loads 20 more modules. */
+/** Importing a built-in module evaluates all of its lazy exports, which for these loads 20 more modules. */
 const lazyBuiltinsPlugin: Plugin = {
   name: 'lazy-builtins',
   setup({ onLoad, onResolve }) {
     const namespace = 'builtin';
-    onResolve({ filter: /^node:(fs|stream)$/ }, ({ path }) => ({ path, namespace }));
+    onResolve({ filter: /^node:(buffer|fs|stream)$/ }, ({ path }) => ({ path, namespace }));
     onLoad({ filter: /./, namespace }, ({ path }) => ({
       contents: `module.exports = process.getBuiltinModule('${path}');`,
     }));

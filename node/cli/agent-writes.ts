@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { text as readText } from 'node:stream/consumers';
 import type { Query } from '../../shared/client/transport.ts';
-import { NO_AGENT } from '../../shared/http/virtual-agent.ts';
+import { NO_AGENT } from '../../shared/http/node-header.ts';
 import { WARNING_HEADER } from '../../shared/http/warning-header.ts';
 import { type ApiClient, responseError } from '../cli-runtime/api-client.ts';
 import type { CliIo } from '../cli-runtime/io.ts';

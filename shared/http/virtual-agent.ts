@@ -77,9 +77,6 @@ export const AGENT_HEADER = 'x-proconsul-agent';
  */
 export const ASSIGNED_NODE_HEADER = 'x-proconsul-assigned-node';
 
-/** In `X-Proconsul-Node`, a name that no agent has. The CLI, also that of earlier releases, recognizes a gateway by its 404. */
-export const NO_AGENT = '*';
-
 const keys = new LruCache<string, string>(16_384);
 
 /** Identifies an agent to a gateway whose token may not read its name. */

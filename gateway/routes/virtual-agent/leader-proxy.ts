@@ -4,13 +4,13 @@
  */
 
 import { ConsulError } from '../../../shared/errors.ts';
+import { NO_AGENT } from '../../../shared/http/node-header.ts';
 import {
   ASSIGNED_NODE_HEADER,
   agentKey,
   type Direction,
   type GatewayView,
   type NamedAgent,
-  NO_AGENT,
 } from '../../../shared/http/virtual-agent.ts';
 import { WARNING_HEADER } from '../../../shared/http/warning-header.ts';
 import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';

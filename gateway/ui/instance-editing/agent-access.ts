@@ -1,6 +1,6 @@
 /** Finds out which agents the page can address. An agent applies every request to itself, whichever node it names. */
 
-import { NO_AGENT } from '../../../shared/http/virtual-agent.ts';
+import { NO_AGENT } from '../../../shared/http/node-header.ts';
 import { useLive } from '../scope.ts';
 
 export const NODE_HEADER = 'X-Proconsul-Node';

@@ -10,7 +10,6 @@ import { clientCommand } from '../client-command.ts';
 import { type Call, type CommandGroup, int, list, pairs, text } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
 import type { Registration } from './service-files.ts';
-import { reclaim } from './services-reclaim.ts';
 import { update } from './services-update.ts';
 
 const REGISTER_FLAGS = {
@@ -101,7 +100,13 @@ export const command: CommandGroup = {
 
   Changes the services of one agent. To list the services of the whole
   datacenter, run "proconsul catalog services".`,
-  commands: { deregister, export: exportService, reclaim, register, update },
+  commands: {
+    deregister,
+    export: exportService,
+    reclaim: async () => ({ command: (await import('./services-reclaim.ts')).reclaim }),
+    register,
+    update,
+  },
 };
 
 async function servicesFromFiles(paths: readonly string[]): Promise<Registration[]> {

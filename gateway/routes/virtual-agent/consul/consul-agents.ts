@@ -1,6 +1,6 @@
 /** Makes Consul's agents act as one. Consul's servers cannot resolve an ID, so the gateway asks the agents. */
 
-import { NO_AGENT } from '../../../../shared/http/virtual-agent.ts';
+import { NO_AGENT } from '../../../../shared/http/node-header.ts';
 import { warningHeaders } from '../../../../shared/http/warning-header.ts';
 import { durationRefusal } from '../../../../shared/instances/mistakes.ts';
 import type { Routing } from '../../../../shared/model/api/operation.ts';
