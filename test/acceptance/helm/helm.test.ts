@@ -12,7 +12,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import manifest from '../../../package.json' with { type: 'json' };
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { LAST_RELEASE, releaseBuild } from '../../releases.ts';
-import { writeImages } from './image.ts';
+import { writeImages, writeReleasedImages } from './image.ts';
 import { runIsolated } from './isolation.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -234,5 +234,27 @@ test('installs, upgrades, changes addresses and restores without losing a write'
     releasedChart(),
   ];
   const [out, err] = await runIsolated(args, join(folder.path, 'node'), signal);
+  expect(out, err).toBe('passed\n');
+});
+
+test('upgrades the last release without expiring a check or failing a request', {
+  timeout: 1_800_000,
+}, async ({ signal }) => {
+  const folder = temporaryFolder();
+  onTestFinished(() => folder.remove());
+  const [released, current, node] = ['released', 'current', 'node'].map((name) => join(folder.path, name));
+  for (const each of [released, current, node]) mkdirSync(each);
+  await Promise.all([
+    writeReleasedImages(released, LAST_RELEASE, releaseBuild(LAST_RELEASE).root),
+    writeImages(current, manifest.version),
+  ]);
+  const images = [released, current].map((each) => join(each, 'images.tar'));
+  const args = [
+    process.execPath,
+    join(import.meta.dirname, 'upgrade-scenario.ts'),
+    ...images,
+    releasedChart(),
+  ];
+  const [out, err] = await runIsolated(args, node, signal);
   expect(out, err).toBe('passed\n');
 });

@@ -18,7 +18,7 @@ cp "$ROOT"/docker/kubernetes-secret.ts $opt
 chmod 0755 $opt/packaging/proconsul.cjs
 chown -R 1000:1000 root/consul
 # Archives the production dependencies in place. A nested one is part of its parent's directory.
-(cd "$ROOT" && npm ls --omit=dev --all --parseable | sed "1d; s#^$PWD/##; /\\/node_modules\\//d") >dependencies
+(cd -P "$ROOT" && npm ls --omit=dev --all --parseable | sed "1d; s#^$PWD/##; /\\/node_modules\\//d") >dependencies
 tar -cf product.tar --transform 's#^node_modules#opt/proconsul/&#S' -C "$PWD/root" opt usr consul -C "$ROOT" -T "$PWD/dependencies"
 rm -r root dependencies
 ln -s "$DEBIAN" debian.tar
@@ -40,13 +40,29 @@ rm manifest.json proconsul.json pause.json debian.tar product.tar
 `;
 
 /** Writes `images.tar` with `registry.example/proconsul:VERSION` and the pods' sandbox, `registry.example/pause:1`. */
-export async function writeImages(folder: string, version: string): Promise<void> {
+export function writeImages(folder: string, version: string): Promise<void> {
+  const root = join(import.meta.dirname, '../../..');
+  return packagedRelease().then((packaged) =>
+    assemble(folder, version, root, join(packaged, `proconsul-${version}.tgz`)),
+  );
+}
+
+/** The same for an earlier release, from its build. */
+export async function writeReleasedImages(folder: string, version: string, root: string): Promise<void> {
+  const tarball = join(folder, 'release.tar');
+  await promisify(execFile)('tar', ['-cf', tarball, './dist', './packaging', './package.json'], {
+    cwd: root,
+  });
+  await assemble(folder, version, root, tarball);
+}
+
+async function assemble(folder: string, version: string, root: string, tarball: string): Promise<void> {
   const env = {
     ...process.env,
     DEBIAN: await containerRoot(),
     NODE: process.execPath,
-    ROOT: join(import.meta.dirname, '../../..'),
-    TARBALL: join(await packagedRelease(), `proconsul-${version}.tgz`),
+    ROOT: root,
+    TARBALL: tarball,
     VERSION: version,
   };
   await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', SCRIPT], { cwd: folder, env });

@@ -163,3 +163,26 @@ export async function restartDns(serverBlocks: string): Promise<void> {
   dns = start('coredns');
   await until('getent hosts kubernetes.default.svc.cluster.local');
 }
+
+/** With the volumes for one installation. */
+export async function createNamespace(name: string): Promise<void> {
+  await createVolumes(name);
+  await sh(`kubectl create namespace ${name}
+    kubectl label namespace ${name} pod-security.kubernetes.io/enforce=restricted`);
+}
+
+export async function createVolumes(prefix: string): Promise<void> {
+  for (const name of [0, 1, 2].map((n) => `${prefix}-${n}`)) {
+    const everywhere = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'Exists' }] };
+    const spec = {
+      capacity: { storage: '10Gi' },
+      accessModes: ['ReadWriteOnce'],
+      local: { path: `/var/lib/${name}` },
+      nodeAffinity: { required: { nodeSelectorTerms: [everywhere] } },
+    };
+    const volume = JSON.stringify({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec });
+    // In memory, because `doctor` would report the test machine's disk if it is slow or nearly full.
+    await sh(`mount --mkdir -t tmpfs -o mode=755 tmpfs ${spec.local.path}`);
+    await sh(`mkdir -p ${spec.local.path}/lost+found; echo '${volume}' | kubectl create -f -`);
+  }
+}

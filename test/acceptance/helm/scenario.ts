@@ -15,7 +15,16 @@ import { DoctorRule } from '../../doctor-rule/rule.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
 import { pace } from '../../timing.ts';
 import { becomeHealthy, sync } from './argo-cd.ts';
-import { components, render, restartDns, sh, startKubernetes, until } from './node.ts';
+import {
+  components,
+  createNamespace,
+  createVolumes,
+  render,
+  restartDns,
+  sh,
+  startKubernetes,
+  until,
+} from './node.ts';
 import { query, startPrometheus } from './prometheus.ts';
 import { startTraefik } from './traefik.ts';
 
@@ -285,29 +294,6 @@ async function appliesSubchart(): Promise<void> {
   assert.equal(await secret('management.token'), management);
   const certificate = new X509Certificate(await secret('gateway.pem'));
   assert.ok(certificate.checkHost('a.example.com') && certificate.checkIP('192.0.2.1'));
-}
-
-/** With the volumes for one installation. */
-async function createNamespace(name: string): Promise<void> {
-  await createVolumes(name);
-  await sh(`kubectl create namespace ${name}
-    kubectl label namespace ${name} pod-security.kubernetes.io/enforce=restricted`);
-}
-
-async function createVolumes(prefix: string): Promise<void> {
-  for (const name of [0, 1, 2].map((n) => `${prefix}-${n}`)) {
-    const everywhere = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'Exists' }] };
-    const spec = {
-      capacity: { storage: '10Gi' },
-      accessModes: ['ReadWriteOnce'],
-      local: { path: `/var/lib/${name}` },
-      nodeAffinity: { required: { nodeSelectorTerms: [everywhere] } },
-    };
-    const volume = JSON.stringify({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec });
-    // In memory, because `doctor` would report the test machine's disk if it is slow or nearly full.
-    await sh(`mount --mkdir -t tmpfs -o mode=755 tmpfs ${spec.local.path}`);
-    await sh(`mkdir -p ${spec.local.path}/lost+found; echo '${volume}' | kubectl create -f -`);
-  }
 }
 
 /** Writes one key after another. @returns the distinct statuses of the responses */
