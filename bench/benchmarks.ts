@@ -100,6 +100,13 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'Linux',
   },
   {
+    name: 'watch-cost',
+    file: 'watchers/watch-cost.ts',
+    minutes: 2,
+    summary: 'CPU time and memory of one watch, beside a bare HTTP/2 server',
+    needs: 'Linux',
+  },
+  {
     name: 'failover',
     file: 'raft/failover.ts',
     minutes: 12,

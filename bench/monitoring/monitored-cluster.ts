@@ -24,6 +24,8 @@ export interface MonitoredOptions {
   readonly gatewayProcesses: string;
   /** Measures Proconsul's event-loop turns, which costs each a few microseconds. */
   readonly probesTurns?: boolean;
+  /** Preloads another probe instead, and receives the output of all processes. */
+  readonly probe?: { readonly nodeOptions: string; readonly onOutput: (text: string) => void };
   /** Agents and the gateway answer DNS queries with `init`'s discovery token. */
   readonly hasDns?: boolean;
 }
@@ -75,11 +77,13 @@ export async function startMonitoredCluster(
   const noTurns = () => new Map(isProbed ? ['gateway', 'agents'].map((role) => [role, 0]) : []);
   let turnsMs = noTurns();
   const onOutput = (name: string, text: string): void => {
+    options.probe?.onOutput(text);
     outages += text.match(OUTAGE)?.length ?? 0;
     const role = name === 'gateway' ? name : 'agents';
     for (const [, ms] of text.matchAll(TURN)) turnsMs.set(role, Math.max(turnsMs.get(role) ?? 0, Number(ms)));
   };
-  const env = isProbed ? { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --import ${TURN_PROBE}` } : {};
+  const preload = options.probe?.nodeOptions ?? (isProbed && `--import ${TURN_PROBE}`);
+  const env = preload ? { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} ${preload}` } : {};
   const cluster = cleanup.use(new LocalCluster({ consul, release, env, onOutput }));
   const settings = consul === undefined ? {} : consulSettings(options);
   await cluster.add({ isSecured, servers: 3, clients: 2, hasGateway: false, settings });
