@@ -108,7 +108,9 @@ async function measure(url: URL, token: string, roles: Roles): Promise<void> {
   /** Its request follows those that have been sent, and then the servers get time for them. */
   const settle = () => indexOf(send(0)).then(() => sleep(500));
   for (let round = 0; round < Number(flags.rounds); round++) {
-    const indexes = await timed('read, µs', roles, () => inBatches((n) => indexOf(send(n))).then((each) => Promise.all(each)));
+    const indexes = await timed('read, µs', roles, () =>
+      inBatches((n) => indexOf(send(n))).then((each) => Promise.all(each)),
+    );
     const watch = (n: number, waitMs: number) => send(n, `index=${indexes[n]}&wait=${waitMs}ms&`);
     const before = await liveHeaps(roles);
     const streams = await timed('opening, µs', roles, async () => {

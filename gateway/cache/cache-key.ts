@@ -1,5 +1,6 @@
 /** Pure functions that compute cache keys and decide which reads a view can serve. */
 
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { UNWATCHED } from '../../shared/model/api/operation.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, headerOf } from '../http/message.ts';
@@ -149,11 +150,16 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
   };
 }
 
+/** One caller reads thousands of targets. */
+const credentialHashes = new LruCache<string, string>(100);
+
 /** Hashes the caller's credentials to partition caches by token. Returns '' for anonymous requests. */
 export function credentialHash(pairs: readonly string[], headers: HeaderList): string {
   const inQuery = pairs.filter((pair) => isNamed(pair, 'token'));
   const secrets = [...inQuery, headerOf(headers, 'x-consul-token'), headerOf(headers, 'authorization')];
-  return secrets.some(Boolean) ? hashed(secrets.join('\n')) : '';
+  if (!secrets.some(Boolean)) return '';
+  const text = secrets.join('\n');
+  return credentialHashes.get(text) ?? credentialHashes.put(text, hashed(text));
 }
 
 function isNamed(pair: string, name: string): boolean {

@@ -13,11 +13,11 @@ import { Cancellation } from '../../shared/async/cancellation.ts';
 import { SlotMap } from '../../shared/collections/slots.ts';
 import { textHash } from '../../shared/collections/text-hash.ts';
 import type { Clock } from '../../shared/env.ts';
-import { ConsulError } from '../../shared/errors.ts';
 import { tryBuffering } from '../http/buffering.ts';
 import { discard, headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {
+  CALLER_LEFT,
   type Dispatch,
   type Layer,
   longestWaitMs,
@@ -85,9 +85,6 @@ type FlightKey = number | string | symbol;
 /** A shared empty set, never mutated. Most reads have one caller and need no allocation. */
 const NO_CALLERS = new Set<Caller>();
 const NOOP = (): void => undefined;
-
-/** Rejects a disconnected caller. It is never delivered, and shared because thousands may leave at once. */
-const CALLER_LEFT = new ConsulError('shutting-down', 503, 'The client disconnected.');
 
 export function createCoalescer(options: CoalescerOptions): Coalescer {
   const { clock, maxUpstreamWaitMs, onShared } = options;

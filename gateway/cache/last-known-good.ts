@@ -78,7 +78,8 @@ interface StoredHead {
 }
 
 export const REWRITE_MS = 1000;
-const MAX_KEYS = 10_000;
+/** Above the watches of a large Prometheus, which renews them in turn, so that a smaller cache would never hit. */
+const MAX_KEYS = 30_000;
 /** Beyond this many per TTL, a response that may never be read again is stored only at its second read. */
 const MAX_NEW_DOUBTFUL = 1000;
 const MAX_BODY_BYTES = 1024 * 1024;
@@ -87,6 +88,7 @@ const MAX_LIST_BYTES = 8 * 1024 * 1024;
 /** Spaces out the writes of a list, whose encoding takes as long as receiving it. */
 const LIST_REWRITE_MS_PER_ITEM = 5;
 const LINE_FEED = 0x0a;
+const encoder = new TextEncoder();
 /** A response that is dated further in the future has an unknown age. */
 const MAX_SKEW_MS = 60_000;
 
@@ -99,8 +101,8 @@ const NOT_STORED: ReadonlySet<string> = new Set([
 ]);
 
 export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOptions): LastKnownGood {
-  /** When each key was last written, so that a hot read doesn't become a hot write. */
-  const writtenMs = new LruCache<string, number>(MAX_KEYS);
+  /** When each key was last written, so that a hot read doesn't become a hot write, and under which name. */
+  const written = new LruCache<string, { readonly name: string; readonly atMs: number }>(MAX_KEYS);
   const admitsDoubtful = doubtfulAdmission(ttlMs);
   /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
   const newestMs = new LruCache<string, number>(MAX_KEYS);
@@ -113,7 +115,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
   };
   /** @returns the entry's name, unless a newer response has changed it */
   const claim = (key: string, ageMs: number): string | undefined => {
-    const name = nameOf(key);
+    const name = written.peek(key)?.name ?? nameOf(key);
     const arrivedMs = clock.monotonicMs() - ageMs;
     if (arrivedMs < (newestMs.get(name) ?? arrivedMs)) return undefined;
     newestMs.set(name, arrivedMs);
@@ -122,7 +124,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
   const evict = async (key: string): Promise<void> => {
     const name = ttlMs > 0 ? claim(key, 0) : undefined;
     if (name === undefined) return;
-    writtenMs.delete(key);
+    written.delete(key);
     await state.delete(name);
   };
   const storeMissing = async (key: string, index: number, ageMs: number): Promise<void> => {
@@ -130,8 +132,8 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
     if (name === undefined) return;
     if (index >= missingIndex(name)) missing.set(name, { index, seenMs: clock.monotonicMs() });
     // Otherwise each read of a missing key would become a write.
-    if (!writtenMs.has(key)) return;
-    writtenMs.delete(key);
+    if (!written.has(key)) return;
+    written.delete(key);
     await state.delete(name);
   };
   return {
@@ -145,11 +147,11 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       const rewriteMs = isEncoded
         ? REWRITE_MS
         : Math.max(REWRITE_MS, LIST_REWRITE_MS_PER_ITEM * items.length);
-      if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < rewriteMs) return;
-      if (!writtenMs.has(key) && isDoubtful(key, response.body) && !admitsDoubtful(key, nowMs)) return;
+      if (nowMs - (written.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < rewriteMs) return;
+      if (!written.has(key) && isDoubtful(key, response.body) && !admitsDoubtful(key, nowMs)) return;
       const name = claim(key, ageMs);
       if (name === undefined) return;
-      writtenMs.set(key, nowMs);
+      written.set(key, { name, atMs: nowMs });
       missing.delete(name);
       // A view has added its age to the header, but a queue has not.
       const addedMs = response.receivedMs === undefined ? ageMs : 0;
@@ -167,7 +169,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       if (body === undefined || newestMs.get(name) !== claimedMs) return;
       const fields = items === undefined ? head : { ...head, status: undefined, listStatus: head.status };
       // A line of JSON, then the body.
-      const line = new TextEncoder().encode(`${JSON.stringify(fields)}\n`);
+      const line = encoder.encode(`${JSON.stringify(fields)}\n`);
       const stored = concatChunks([line, body], line.length + body.length);
       await state.set(name, stored, ttlMs);
     },

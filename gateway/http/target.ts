@@ -34,23 +34,32 @@ function decodeOrUndefined(raw: string): string | undefined {
 /** Returns the first decoded value of a parameter: '' if it has no value, undefined if it is absent. */
 export function queryValue(query: string, key: string): string | undefined {
   if (query === '' || (!query.includes(key) && !query.includes('%'))) return undefined;
-  for (const pair of query.split('&')) {
-    const at = pair.indexOf('=');
-    if (decodeField(at === -1 ? pair : pair.slice(0, at)) === key)
-      return at === -1 ? '' : (decodeField(pair.slice(at + 1)) ?? '');
+  for (let from = 0, to = 0; from < query.length; from = to + 1) {
+    to = endOf(query, '&', from, query.length);
+    const at = endOf(query, '=', from, to);
+    if (decodeField(query.slice(from, at)) === key) return decodeField(query.slice(at + 1, to)) ?? '';
   }
   return undefined;
 }
 
 /** Removes all occurrences of the named parameters. */
 export function withoutQuery(target: string, ...names: readonly string[]): string {
-  const at = target.indexOf('?');
-  if (at === -1) return target;
-  const remaining = target
-    .slice(at + 1)
-    .split('&')
-    .filter((pair) => pair !== '' && !names.includes(decodeField(pair.split('=', 1)[0] ?? '') ?? ''));
-  return remaining.length === 0 ? target.slice(0, at) : `${target.slice(0, at)}?${remaining.join('&')}`;
+  const start = target.indexOf('?');
+  if (start === -1) return target;
+  const kept = [target.slice(0, start)];
+  for (let from = start + 1, to = 0; from < target.length; from = to + 1) {
+    to = endOf(target, '&', from, target.length);
+    const name = decodeField(target.slice(from, endOf(target, '=', from, to))) ?? '';
+    if (to > from && !names.includes(name)) kept.push(kept.length === 1 ? '?' : '&', target.slice(from, to));
+  }
+  return kept.join('');
+}
+
+/** The position of the first `separator` in a range, or its end. Splitting a query costs several times as much. */
+function endOf(text: string, separator: '&' | '=', from: number, to: number): number {
+  let at = from;
+  while (at < to && text[at] !== separator) at++;
+  return at;
 }
 
 /** Replaces a parameter, appending it at the end. The name and value must not need encoding. */
@@ -61,7 +70,7 @@ export function withQuery(target: string, name: string, value: string): string {
 
 /** Decodes a query key or value. Returns undefined if it is malformed. */
 export function decodeField(text: string): string | undefined {
-  if (!/[%+]/.test(text)) return text;
+  if (!text.includes('%') && !text.includes('+')) return text;
   try {
     return decodeURIComponent(text.replaceAll('+', ' '));
   } catch {

@@ -1,6 +1,7 @@
 /** A request to the pool, and the layers that it passes. */
 
 import { Cancellation } from '../../shared/async/cancellation.ts';
+import { ConsulError } from '../../shared/errors.ts';
 import type { Reader } from '../../shared/load/large-reads.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { DEFAULT_WAIT_MS, kindOf, type RequestKind } from '../http/request-kind.ts';
@@ -51,6 +52,9 @@ export type Dispatch<R = PoolRequest> = (request: R) => Promise<UpstreamResponse
 
 /** Wraps a dispatcher, like an undici interceptor. */
 export type Layer<R = PoolRequest> = (next: Dispatch<R>) => Dispatch<R>;
+
+/** Rejects the read of a disconnected caller. It is never delivered, and shared because thousands may leave at once. */
+export const CALLER_LEFT = new ConsulError('shutting-down', 503, 'The client disconnected.');
 
 /** @param layers innermost first */
 export function compose<R>(innermost: Dispatch<R>, ...layers: (Layer<R> | undefined)[]): Dispatch<R> {

@@ -11,7 +11,7 @@ import type { RequestKind } from '../http/request-kind.ts';
 import { type Attempt, isBlockingQuery, isDisconnection, type Upstream } from './attempt.ts';
 import { audienceOf } from './caller-tokens.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
-import { type Dispatch, type PoolRequest, withWait } from './request.ts';
+import { CALLER_LEFT, type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { Resumptions } from './resumptions.ts';
 import {
   type Failure,
@@ -183,7 +183,11 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     if (node === undefined) return retry(request, atMs);
     const wasHealthy = isHealthy(node);
     const pending = attempt(attemptOn(node, request));
-    const failed = () => retry(request, atMs, { node, atMs, wasHealthy, pending });
+    const failed = (error?: unknown) => {
+      if (error instanceof UpstreamError && isBlockingQuery(request) && request.cancel.isCancelled)
+        throw CALLER_LEFT;
+      return retry(request, atMs, { node, atMs, wasHealthy, pending });
+    };
     return pending.then((response) => (mayBeFailure(request, response) ? failed() : response), failed);
   };
 }
