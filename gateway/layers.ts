@@ -16,8 +16,8 @@ import {
 import { ASSUMED_LIMIT_BYTES, ListMemory } from './http/list-memory.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
 import { type Attempt, overTransport, type Upstream } from './upstream/attempt.ts';
-import { explicitAnonymous } from './upstream/caller-tokens.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
+import { explicitAnonymous } from './upstream/explicit-anonymous.ts';
 import { hedging } from './upstream/hedge.ts';
 import { idempotencyKeys } from './upstream/idempotency.ts';
 import { takingTurns } from './upstream/large-responses.ts';

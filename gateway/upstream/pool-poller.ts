@@ -22,9 +22,11 @@ import { ClusterSurvey } from './cluster-survey.ts';
 import { restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
 import { createConsulLister } from './consul-listing.ts';
-import { abandonRequests, CUT_OFF_MS, isCutOff, isUsable, type PoolNode } from './node-pool.ts';
+import { LeaderTracker } from './leader-tracker.ts';
+import { abandonRequests, CUT_OFF_MS, isCutOff } from './node-pool.ts';
 import { createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import type { PoolListing } from './pool-listing.ts';
+import { PoolLog } from './pool-log.ts';
 import type { ProductChoice } from './product-choice.ts';
 import { connectionLimitText } from './refused-connection.ts';
 import { RoundTrips } from './round-trips.ts';
@@ -83,9 +85,8 @@ export interface PoolPollerOptions extends PollOptions {
   readonly random: Random;
 }
 
-/** Poll interval while the leader is unresponsive or has stepped down, used for at most `ELECTION_MS`. */
+/** Poll interval while the leader is unresponsive or has stepped down. */
 const SILENCE_POLL_MS = 150;
-const ELECTION_MS = 10_000;
 /** A request that the leader holds for this long, beyond a long link's round trip, casts doubt on its leadership. */
 const HELD_MS = 200;
 /** The longest that a request waits for the first listing. */
@@ -95,9 +96,6 @@ const MIN_SPACING_MS = 20;
 
 /** Without it, an agent would take a request for the pool as the poll of an old gateway. */
 const NOT_A_POLL = [LOOKUP_HEADER, IGNORED];
-
-const HIDDEN =
-  'the gateway lacks permission to list the pool, so it cannot reach the services of agents outside GATEWAY_NODES: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
 export const TOKEN_REJECTED = "the agents that respond reject this gateway's token (GATEWAY_TOKEN)";
 
@@ -130,8 +128,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   );
   /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
   let hasListed = false;
-  let wasDenied = false;
-  let hasLoggedConsul = false;
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
   let probes: Timer | undefined;
@@ -142,7 +138,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let backend: PoolBackend = { ...UNKNOWN_BACKEND, kind: 'unknown' };
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
-  let unreachable: ReadonlySet<PoolNode> = new Set();
   let hasLeader = false;
   let rejections = 0;
   let isTokenRejected = false;
@@ -150,11 +145,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let refusal: { readonly text: string } | undefined;
   let limitError: string | undefined;
   const open: PendingPolls = new Map();
-  /** The last known leader, and when it became unresponsive or stepped down. */
-  let leader: PoolNode | undefined;
-  let silentSinceMs: number | undefined;
-  /** The leader before it, which may go on claiming leadership for a while. */
-  let deposed: { readonly url: string; readonly untilMs: number } | undefined;
+  const leaders = new LeaderTracker(options, open);
+  const log = new PoolLog(pool, logger);
   let watch: Timer | undefined;
   let isLeaderDoubted = false;
   let sharedCheckIndex = '0';
@@ -164,14 +156,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   const askFollower = async (): Promise<PoolListing | undefined> => {
     isLeaderDoubted = false;
     const nowMs = clock.monotonicMs();
-    const outdated = [
-      leader?.url,
-      deposed !== undefined && nowMs < deposed.untilMs ? deposed.url : undefined,
-    ];
-    const skipped = pool.nodes().filter((node) => outdated.includes(node.url) || open.has(node));
+    const skipped = pool.nodes().filter((node) => leaders.isFormer(node.url) || open.has(node));
     const node = pool.pick({ kind: 'server' }, new Set(skipped), nowMs, Number.POSITIVE_INFINITY);
     const listing = node && (await pollBriefly(node, options, open));
-    return listing?.agents.some(({ isLeader, url }) => isLeader && !outdated.includes(url))
+    return listing?.agents.some(({ isLeader, url }) => isLeader && !leaders.isFormer(url))
       ? listing
       : undefined;
   };
@@ -212,9 +200,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (hasLeader) awaited?.listed(listing.agents, cluster?.known?.identity.id);
     const isDenied = listing.isHidden === true && (hasLeader || !hasListed);
     presence?.listed(listing.isHidden ? !isDenied : !listing.isPlain, clock.monotonicMs());
-    // Without a leader, an agent may only be unable to resolve the token.
-    if (isDenied && hasLeader && !wasDenied) logger.warn(HIDDEN);
-    wasDenied = isDenied && (hasLeader || wasDenied);
+    log.permission(isDenied, hasLeader);
     // A client agent that cannot resolve the gateway's token for lack of servers also lists nothing.
     if (listing.isHidden && hasListed) return;
     latest = listing;
@@ -228,9 +214,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       transport.forget(url);
     }
     mode.probe();
-    noteConsul(listing);
-    noteLeader(pool.lastKnownLeader());
-    noteUnreachable(new Set(pool.unreachable()));
+    noteCutOff(listing);
+    if (hasLeader && !given.isSecondaryProcess) log.product(backend.kind === 'consul', listing.members);
+    leaders.listed();
+    log.reachability();
     if (hasLeader && (await mode.survey(true))) return poll();
   };
   /** @returns whether the gateway has moved to another cluster */
@@ -240,53 +227,21 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (!(await product?.reviewIfDue(isLed))) return false;
     awaited?.expectFormerIndexes();
     hasListed = false;
-    leader = undefined;
+    leaders.leader = undefined;
     backend = { ...UNKNOWN_BACKEND, kind: 'unknown' };
     return true;
   };
-  const noteConsul = ({ agents, members }: PoolListing): void => {
+  const noteCutOff = ({ agents }: PoolListing): void => {
     const nowMs = clock.monotonicMs();
     for (const node of agents.flatMap((agent) => (agent.isCutOff && pool.byName(agent.name)) || [])) {
       const isNew = !isCutOff(node, nowMs);
       node.cutOffUntilMs = nowMs + CUT_OFF_MS;
       if (isNew) abandonRequests(node, 'cut off');
     }
-    if (!hasLeader) return;
-    if (backend.kind === 'consul' && !hasLoggedConsul && !given.isSecondaryProcess) {
-      const used = new Set(pool.nodes().map(({ name, url }) => name || url)).size;
-      const total = members !== undefined && members >= used ? ` of ${members}` : '';
-      logger.info(`using ${used}${total} Consul agents: those in GATEWAY_NODES (-nodes)`);
-    }
-    hasLoggedConsul = backend.kind === 'consul';
   };
-  const noteUnreachable = (now: ReadonlySet<PoolNode>): void => {
-    for (const { name, url } of now.difference(unreachable))
-      logger.warn('cannot reach an agent that gossip reports alive', { node: name, url });
-    for (const { name, circuit } of unreachable.difference(now))
-      if (circuit.state === 'closed') logger.info('agent is reachable again', { node: name });
-    unreachable = now;
-  };
-  const noteLeader = (now: PoolNode | undefined): void => {
-    const nowMs = clock.monotonicMs();
-    const isSilent = leader !== undefined && (open.has(leader) || !isUsable(leader, nowMs));
-    if (leader !== undefined && now !== undefined && now !== leader) {
-      deposed = { url: leader.url, untilMs: nowMs + ELECTION_MS };
-      if (isSilent) {
-        logger.warn('unresponsive leader has been replaced', { old: leader.url, new: now.url });
-        abandonRequests(leader, 'unresponsive');
-      }
-      // A deposed leader that is cut from its peers holds its requests, and those that other servers forwarded to it.
-      for (const node of pool.nodes())
-        if (node.role === 'server' && node !== now) abandonRequests(node, 'new leader');
-    }
-    const isAwaited = leader !== undefined && (now === undefined || (now === leader && isSilent));
-    silentSinceMs = isAwaited ? (silentSinceMs ?? nowMs) : undefined;
-    leader = now ?? leader;
-  };
-  const isElecting = () => silentSinceMs !== undefined && clock.monotonicMs() - silentSinceMs < ELECTION_MS;
   const nextPollMs = (): number => {
     const pollMs = options.pollMs * (0.8 + 0.4 * random.next());
-    return isElecting() ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
+    return leaders.isElecting ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
   };
   const restore = async (): Promise<void> => {
     if (saved === undefined) return;
@@ -356,7 +311,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     nudge,
     watchLeader: () => {
       if (watch !== undefined || !isStarted) return undefined;
-      watch = repeat(clock, HELD_MS + roundTrips.distanceMs(leader), doubtLeader);
+      watch = repeat(clock, HELD_MS + roundTrips.distanceMs(leaders.leader), doubtLeader);
       return endWatch;
     },
     refreshIfStale,
@@ -367,7 +322,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     roundTrips,
     isOutage: outage.isOutage,
     isReported: outage.isReported,
-    isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
+    isDegraded: () => outage.isDegraded() || !hasLeader || leaders.isElecting,
     waitFor: outage.waitFor,
     backend: () => backend,
     clusterLevel: () => latest?.level,
