@@ -28,9 +28,9 @@ export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
 /** A reader of the raw value needs no base64. */
 function singleEntryOf(record: KvRecord): KvEntry {
   const { value } = record;
-  return typeof value === 'string'
-    ? entryOf(record)
-    : withLazyValue(entryOf({ ...record, value: '' }), value);
+  if (typeof value === 'string') return entryOf(record);
+  // A new view, because a body's gzip copy and digest are cached for as long as the body object lives.
+  return withLazyValue(entryOf({ ...record, value: '' }), value.subarray());
 }
 
 /** Whether the caller may read the key. */
