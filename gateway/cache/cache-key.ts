@@ -150,7 +150,7 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
   };
 }
 
-/** One caller reads thousands of targets. */
+/** Saves hashing the same credentials for each of a caller's thousands of watches. */
 const credentialHashes = new LruCache<string, string>(100);
 
 /** Hashes the caller's credentials to partition caches by token. Returns '' for anonymous requests. */

@@ -78,7 +78,7 @@ interface StoredHead {
 }
 
 export const REWRITE_MS = 1000;
-/** Above the watches of a large Prometheus, which renews them in turn, so that a smaller cache would never hit. */
+/** Exceeds the number of watches of a large Prometheus. It renews them cyclically, so a smaller LRU cache would never hit. */
 const MAX_KEYS = 30_000;
 /** Beyond this many per TTL, a response that may never be read again is stored only at its second read. */
 const MAX_NEW_DOUBTFUL = 1000;

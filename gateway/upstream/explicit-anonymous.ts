@@ -36,7 +36,7 @@ export function explicitAnonymous(
   };
 }
 
-/** Agents read the first such header, so an empty one has to go. */
+/** Removes an empty `X-Consul-Token`, because agents read only the first one. */
 function withToken(headers: HeaderList, token: string): HeaderList {
   return [...credentials(token), ...withoutHeaders(headers, TOKEN_HEADER)];
 }

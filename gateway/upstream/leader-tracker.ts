@@ -1,4 +1,4 @@
-/** Follows the leader from listing to listing, and frees the requests that a replaced one holds. */
+/** Tracks the leader across pool listings, and abandons the requests that are pending at a replaced leader. */
 
 import type { Clock } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -35,7 +35,7 @@ export class LeaderTracker {
     );
   }
 
-  /** Whether an agent's claim to lead is no news: it is the last known leader, or was just before. */
+  /** Whether the agent is the last known leader or its recently deposed predecessor, whose claims to lead may be stale. */
   isFormer(url: string): boolean {
     const deposed = this.#deposed;
     return (

@@ -90,7 +90,10 @@ function write(
 /** Memoized by the identity of the body, which the read cache shares among requests. */
 const digests = new WeakMap<Uint8Array, { readonly headers: readonly string[]; readonly digest: string }>();
 
-/** The hash of the headers and, after a dot, that of the body. Without the second, it matches no response. */
+/**
+ * Returns `<hash of the headers>.<hash of the body>`. The body's hash is left out if the body is large and the headers
+ * differ from those of `known`. Such a partial digest never causes a 304.
+ */
 function digestOf(headers: readonly string[], body: Uint8Array, known: string): string {
   const last = digests.get(body);
   if (last?.headers.length === headers.length && last.headers.every((part, i) => part === headers[i]))

@@ -24,7 +24,7 @@ export function* renderInParts(value: unknown, pretty: boolean): Parts {
   else yield { text: renderJson(materialize(value), pretty), lengthLeft: 0 };
 }
 
-/** A text is never split, so one long text is no reason to split what surrounds it. That would only copy it again. */
+/** A string counts as at most half a chunk. Strings are never split, so chunking around a single long one only copies it. */
 function isLarge(value: unknown): boolean {
   const isContainer = typeof value === 'object' && value !== null && !('toJSON' in value);
   return isContainer && encodedSize(value, CHUNK_SIZE, CHUNK_SIZE / 2) > CHUNK_SIZE;

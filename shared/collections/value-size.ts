@@ -2,7 +2,7 @@
 
 export const HEADER_BYTES = 24;
 export const SLOT_BYTES = 8;
-/** Above that of any string. */
+/** Exceeds V8's maximum string length. */
 const MAX_TEXT_LENGTH = 2 ** 29;
 
 export function valueSize(value: unknown): number {

@@ -1,6 +1,6 @@
 /**
  * The log's form of a registration. Every server decodes it, at a cost that follows the number of field names, so an
- * ordinary service is logged by position and without its defaults. Both are part of the log's format.
+ * ordinary service is logged by position and without its defaults. The positions and defaults are part of the log format.
  */
 
 import { isSameData } from '../../../shared/collections/same-data.ts';
@@ -19,7 +19,7 @@ type ShortPart = [
   name: string,
   tags: Service['Tags'],
   address: string,
-  /** True stands for those that an IPv4 address implies. */
+  /** True: `lan_ipv4` and `wan_ipv4` with the service's address and port. False: none. */
   taggedAddresses: NonNullable<Service['TaggedAddresses']> | boolean,
   meta: Service['Meta'],
   port: number,
@@ -41,7 +41,7 @@ type ShortCheck = [
   definition: FloatingCheck['definition'],
 ];
 
-/** Whatever the short form would not restore exactly stays as it is. */
+/** A node or part keeps its full form unless the short form restores it exactly. */
 export function loggedRegistration(registration: FloatingRegistration): LoggedRegistration {
   const shortened = <Full, Short>(full: Full, short: Short, restore: (short: Short) => Full) =>
     isSameData(restore(short), full) ? short : full;

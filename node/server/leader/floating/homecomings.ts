@@ -22,7 +22,7 @@ export class Homecomings {
   readonly #backoff = new MoveBackoff();
   /** The placements that the current pass has yet to visit. */
   #unvisited: FloatingRecord[] = [];
-  /** Those of the visited ones that are tied to a machine, and the index of the placements when the pass began. */
+  /** The machine-bound placements that this pass has found, and the index of the `floating` table at its start. */
   #pass = { tied: [] as FloatingRecord[], index: 0 };
 
   constructor(parts: FloatingParts, mover: LiveMover) {
@@ -53,7 +53,7 @@ export class Homecomings {
     }
   }
 
-  /** Only a change to the placements can tie another one to a machine. */
+  /** If no placement has changed, the pass revisits only the machine-bound ones of the previous pass. */
   #startPass(): void {
     const tables = this.#parts.context.tables();
     const index = Math.max(tableIndex(tables, 'floating'), restoredIndex(tables));
