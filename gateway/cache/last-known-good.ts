@@ -78,8 +78,10 @@ interface StoredHead {
 }
 
 export const REWRITE_MS = 1000;
-/** Exceeds the number of watches of a large Prometheus. It renews them cyclically, so a smaller LRU cache would never hit. */
-const MAX_KEYS = 30_000;
+const MAX_KEYS = 10_000;
+/** A large Prometheus renews its watches in turn, so a cache with fewer entries than those would never hit. */
+const MAX_WRITTEN = 30_000;
+const MAX_WRITTEN_BYTES = 10 * 1024 * 1024;
 /** Beyond this many per TTL, a response that may never be read again is stored only at its second read. */
 const MAX_NEW_DOUBTFUL = 1000;
 const MAX_BODY_BYTES = 1024 * 1024;
@@ -102,10 +104,12 @@ const NOT_STORED: ReadonlySet<string> = new Set([
 
 export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOptions): LastKnownGood {
   /** When each key was last written, so that a hot read doesn't become a hot write, and under which name. */
-  const written = new LruCache<string, { readonly name: string; readonly atMs: number }>(MAX_KEYS);
+  const written = new LruCache<string, { readonly name: string; readonly atMs: number }>(MAX_WRITTEN, {
+    maxBytes: MAX_WRITTEN_BYTES,
+  });
   const admitsDoubtful = doubtfulAdmission(ttlMs);
   /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
-  const newestMs = new LruCache<string, number>(MAX_KEYS);
+  const newestMs = new LruCache<string, number>(MAX_WRITTEN);
   /** The highest index at which each entry was not found. Another process may have stored it before that. */
   const missing = new LruCache<string, { index: number; seenMs: number }>(MAX_KEYS);
   /** Expires with the entries stored before it, because a rebuilt cluster starts at a lower index. */
