@@ -12,7 +12,7 @@ export interface Revert {
 }
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
-const REGISTRAR = 'node/agent/registrar/registrar.ts';
+const CHECKS = 'node/agent/registrar/check-registrar.ts';
 const RECONCILER = 'node/agent/floating/placement-reconciler.ts';
 const SYNC = 'node/agent/anti-entropy/catalog-requests.ts';
 const NEEDS = 'node/rpc/required-permissions.ts';
@@ -34,14 +34,14 @@ export const REVERTS: readonly Revert[] = [
     name: 'anonymous-floating-maintenance',
     caughtBy: /^status of drain.*got 403/,
     skip: 1,
-    edits: [edit(REGISTRAR, 'check.ServiceID, change, caller)', "check.ServiceID, change, { token: '' })")],
+    edits: [edit(CHECKS, 'check.ServiceID, change, caller)', "check.ServiceID, change, { token: '' })")],
   },
   {
     name: 'anonymous-local-maintenance',
     caughtBy: /^catalog.*maintenance/,
     skip: 1,
     edits: [
-      edit(REGISTRAR, 'token: caller.token,\n', "token: '',\n"),
+      edit(CHECKS, 'token: caller.token,\n', "token: '',\n"),
       edit(SYNC, "check?.check.Type === 'maintenance'", 'false'),
     ],
   },
@@ -51,7 +51,7 @@ export const REVERTS: readonly Revert[] = [
     skip: 0,
     edits: [
       edit(
-        REGISTRAR,
+        CHECKS,
         'deregister(serviceId, caller)',
         "deregister(serviceId, { token: state.service(serviceId)?.token ?? '' })",
       ),
