@@ -12,6 +12,7 @@ export interface Revert {
 }
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
+const REGISTRAR = 'node/agent/registrar/registrar.ts';
 const CHECKS = 'node/agent/registrar/check-registrar.ts';
 const RECONCILER = 'node/agent/floating/placement-reconciler.ts';
 const SYNC = 'node/agent/anti-entropy/catalog-requests.ts';
@@ -51,7 +52,7 @@ export const REVERTS: readonly Revert[] = [
     skip: 0,
     edits: [
       edit(
-        CHECKS,
+        REGISTRAR,
         'deregister(serviceId, caller)',
         "deregister(serviceId, { token: state.service(serviceId)?.token ?? '' })",
       ),
