@@ -107,7 +107,9 @@ test('a crashed client blocks no requests, and its services move to another agen
     );
   });
   expect(await register('api-20')).toBe(200);
-  expect((await ownerOf('api-20')).name).toBe(survivor.name);
+  expect(await ownersOf('api-20')).toEqual([survivor.name]);
+  // An agent learns of a placement after its commit.
+  await expect.poll(() => listed(survivor.url)).toContain('api-20');
 
   await eventually(async () => {
     const owners = await Promise.all(lost.map(ownersOf));

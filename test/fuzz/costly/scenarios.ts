@@ -165,7 +165,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     const rules = [
       { BindName: variable('value.sub').repeat(64) },
       { Selector: anyOf(1500, (i) => `a${i} in list.groups`) },
-      { Selector: anyOf(8, (i) => `value.sub matches \`${SLOW_PATTERN}${i}\``) },
+      // Slow to match, but far from the deadline for compiling, which depends on the machine.
+      { Selector: anyOf(20, (i) => `value.sub matches \`(a?){30}a{30}\\b${i}\``) },
     ];
     for (const [i, rule] of rules.entries()) {
       const AuthMethod = `${OWN}-${i}`;
