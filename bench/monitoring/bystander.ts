@@ -32,11 +32,15 @@ export function startBystander(url: URL, token: string, keepAlive = false): Byst
   const lookUp = async (): Promise<Result | undefined> => {
     const startMs = performance.now();
     const failure = await new Promise<string | undefined>((resolve) => {
-      const fail = (error: Error) => resolve(error.message);
+      let phase = 'while connecting';
+      const fail = (error: Error) => resolve(`${error.message} ${phase}`);
       protocol
         .get(url, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
           const { statusCode } = response.resume().on('error', fail);
           response.on('end', () => resolve(statusCode === 200 ? undefined : `status ${statusCode}`));
+        })
+        .on('finish', () => {
+          phase = 'after the request was sent';
         })
         .on('error', fail);
     });
