@@ -57,6 +57,27 @@ test('a backlog keeps a quarter of the time if other work lengthens the turns th
   await backlog;
 });
 
+test('connections are accepted in time although tasks cause long turns, as their responses do', async () => {
+  const { burst, clock, order, table } = model();
+  const backlog = burst('watcher', 3000, 1);
+  const INTERVAL_MS = 60;
+  let [accepted, answered, longestWaitMs] = [0, 0, 0];
+  const startMs = clock.monotonicMs();
+  while (order.length < 3000) {
+    clock.advance(0.1 + 4 * (order.length - answered));
+    answered = order.length;
+    const waitMs = clock.monotonicMs() - startMs - accepted * INTERVAL_MS;
+    if (waitMs >= 0) {
+      accepted++;
+      table.scheduler.noteAccepted();
+    }
+    longestWaitMs = Math.max(longestWaitMs, waitMs);
+    await new Promise(setImmediate);
+  }
+  expect(longestWaitMs).toBeLessThan(300);
+  await backlog;
+});
+
 test('handshakes wait for the rest of their storm, but not for ever', async () => {
   const { clock, table } = model();
   let started = 0;

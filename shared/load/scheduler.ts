@@ -14,6 +14,11 @@ export type QueueClass = (typeof QUEUE_CLASSES)[number];
 
 /** With more waiting, accepting has no priority, which leaves further connections to the kernel's queue. */
 const MAX_HANDSHAKES = 8192;
+/**
+ * While turns accept connections, tasks get their time in one of this many. Tasks cause responses and writes that take several
+ * times as long outside the queue, so with time in every turn, all turns would stay too long to accept even a few clients a second.
+ */
+const TURNS_PER_CREDIT = 4;
 /** Most conditions have no event. */
 const POLL_MS = 5;
 /** Matches a gateway's batch. A task for each of its key reads would add a fifth to a server's CPU time. */
@@ -84,6 +89,8 @@ export class Scheduler {
   current: Flow | undefined;
   /** Calls back at the end of the turn by which a connection that is now in the kernel's queue will have been accepted. */
   awaitConnection: (callback: () => void) => unknown = (callback) => setImmediate(callback);
+  /** The number of connections accepted so far. */
+  accepted = 0;
   /** The tasks that wait for time. */
   waiting = 0;
   /** What waits now, and how long everything has waited that no longer does. */
@@ -92,7 +99,11 @@ export class Scheduler {
   readonly #clock: Clock;
   readonly #waits = new Set<PendingWait>();
   readonly #flows = new DeadlineQueue<Flow>();
-  #hasAccepted = false;
+  #acceptedAtTurnEnd = 0;
+  /** The consecutive turns that have accepted a connection during a backlog. */
+  #acceptingTurns = 0;
+  /** The time that they have spent outside tasks since the last credit. */
+  #otherMs = 0;
   /** Set while every turn accepts a connection: how far tasks have exceeded their time since. */
   #debtMs: number | undefined;
   /** When the latest turn or task of a backlog ended. */
@@ -160,7 +171,7 @@ export class Scheduler {
 
   /** Node.js accepts one connection per listener and turn, so turns must be short while more wait in the kernel's queue. */
   noteAccepted(): void {
-    this.#hasAccepted = true;
+    this.accepted++;
   }
 
   /** Does nothing if the task has started. */
@@ -247,10 +258,14 @@ export class Scheduler {
     this.#sliceStartMs = undefined;
     const nowMs = this.#clock.monotonicMs();
     const isAccepting =
-      this.#hasAccepted && this.#backlogStartMs !== undefined && this.queued.handshake < MAX_HANDSHAKES;
+      this.accepted > this.#acceptedAtTurnEnd &&
+      this.#backlogStartMs !== undefined &&
+      this.queued.handshake < MAX_HANDSHAKES;
+    this.#acceptingTurns = isAccepting ? this.#acceptingTurns + 1 : 0;
+    if (!isAccepting) this.#otherMs = 0;
     const creditMs = isAccepting ? this.#creditMs(nowMs) : 0;
     this.#yieldedMs = nowMs;
-    this.#hasAccepted = false;
+    this.#acceptedAtTurnEnd = this.accepted;
     this.#debtMs = isAccepting ? Math.max(0, this.#debtMs ?? 0) - creditMs : undefined;
     if ((this.#debtMs ?? 0) > 0) {
       this.#sliceStartMs = nowMs;
@@ -265,8 +280,12 @@ export class Scheduler {
     // A storm's handshakes lose nothing by waiting for the rest of it, which takes longer on a busy machine or from a primary process.
     if (this.waiting === this.queued.handshake && isEarly && otherMs < SLICE_MS.usual)
       return SLICE_MS.accepting;
+    this.#otherMs += otherMs;
+    if (this.#acceptingTurns % TURNS_PER_CREDIT !== 0) return SLICE_MS.accepting;
     // If something else makes turns long, a few ordinary clients connect in every one. Tasks keep a quarter of the time.
-    return Math.min(SLICE_MS.usual, Math.max(SLICE_MS.accepting, otherMs / 3));
+    const creditMs = Math.min(SLICE_MS.usual, Math.max(SLICE_MS.accepting, this.#otherMs / 3));
+    this.#otherMs = 0;
+    return creditMs;
   }
 
   readonly #poll = (): void => {

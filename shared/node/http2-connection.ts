@@ -10,7 +10,7 @@ import type {
 import type { Socket } from 'node:net';
 import type { Clock } from '../env.ts';
 import { ledger, requestBytes } from '../load/ledger.ts';
-import { LEVELS } from '../load/limits.ts';
+import { LEVELS, SLICE_MS } from '../load/limits.ts';
 import { type Connection, connectionOf, type Protocol } from './connection.ts';
 import { StallWatch } from './http2-stalls.ts';
 import { Windows } from './http2-windows.ts';
@@ -25,6 +25,8 @@ const MAX_UNSENT_FRAMES = 1000;
 
 /** Reading pauses for a turn after this many streams have begun or ended. Node.js would take up to 2 MiB of frames in one. */
 const EVENTS_PER_READ = 128;
+/** After a long read, the pause lasts while turns accept the connections that arrived meanwhile, one each. */
+const TURNS_AFTER_LONG_READ = 16;
 
 /** A session reads from its socket's handle, so pausing the socket has no effect. */
 interface Handle {
@@ -147,7 +149,19 @@ export class Http2Connection implements Protocol {
     handle()?.readStop();
     const resume = () =>
       tryStart() || scheduler.until('socket', { tryStart, isCancelled: () => socket.destroyed });
-    setImmediate(() => setImmediate(resume));
+    const whileAccepting = (turns: number): void => {
+      const before = scheduler.accepted;
+      scheduler.awaitConnection(() =>
+        scheduler.accepted > before && turns > 1 ? whileAccepting(turns - 1) : resume(),
+      );
+    };
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    setImmediate(() =>
+      clock.monotonicMs() - startMs > SLICE_MS.usual
+        ? whileAccepting(TURNS_AFTER_LONG_READ)
+        : setImmediate(resume),
+    );
   };
 
   #hasRoom(): boolean {
