@@ -157,3 +157,9 @@ describe('TTL deadlines', () => {
     expect(ttls.step(550)).toEqual(['a']);
   });
 });
+
+it('batching does not turn a short first delay into none', () => {
+  const schedule = new CheckSchedule(1);
+  expect(schedule.step({ kind: 'add', id: 'a', intervalMs: 3_600_000, firstDelayMs: 100 }, 1010)).toEqual([]);
+  expect(schedule.nextDueMs()).toBe(1110);
+});

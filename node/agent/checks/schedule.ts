@@ -61,7 +61,10 @@ export class CheckSchedule {
         this.#remove(input.id, effects);
         const entry: Entry = { id: input.id, intervalMs: input.intervalMs, run: 0 };
         this.#entries.set(input.id, entry);
-        this.#due.set(batched(nowMs + input.firstDelayMs, entry, Math.floor), entry);
+        const dueMs = nowMs + input.firstDelayMs;
+        const batchMs = batched(dueMs, entry, Math.floor);
+        // A batch that has begun would run the check at once, before its caller can read the initial status.
+        this.#due.set(batchMs > nowMs ? batchMs : dueMs, entry);
         this.#due.compact(this.#entries.size, (each) => this.#isLive(each));
         break;
       }
