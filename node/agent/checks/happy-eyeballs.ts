@@ -4,7 +4,7 @@
  */
 
 import dns, { type LookupAddress } from 'node:dns';
-import { connect, isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
+import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Clock, Timer } from '../../../shared/env.ts';
 import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
 import { lookUp } from './name-lookup.ts';
@@ -17,8 +17,9 @@ export async function connectToAny(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<Socket> {
-  const addresses =
-    isIP(options.host) === 0 ? await addressesOf(options.host, clock, signal) : [options.host];
+  // The hint avoids useless AAAA queries, but drops `::1` on a machine without another IPv6 address.
+  const hints = isLocalAddress(options.host) ? 0 : dns.ADDRCONFIG;
+  const addresses = interleaved(await lookUp(options.host, hints, clock, signal));
   // Servers report `::` as their address even if they listen only on IPv4.
   if (options.host === '::') addresses.push('0.0.0.0');
   return new Promise((resolve, reject) => {
@@ -62,11 +63,6 @@ export async function connectToAny(
     signal.addEventListener('abort', abort);
     startNext();
   });
-}
-
-async function addressesOf(name: string, clock: Clock, signal: AbortSignal): Promise<string[]> {
-  // The hint avoids useless AAAA queries, but drops `::1` on a machine without another IPv6 address.
-  return interleaved(await lookUp(name, isLocalAddress(name) ? 0 : dns.ADDRCONFIG, clock, signal));
 }
 
 /** A closed socket survives until a full garbage collection, and its listeners would keep the whole probe with it. */

@@ -1,10 +1,9 @@
 /** Limits check output: probes keep the tail, and TTL updates keep the head. */
 
 const decoder = new TextDecoder();
-const NO_BYTES = new Uint8Array();
 
 /**
- * A ring buffer of the last `limit` bytes. A first chunk is only copied, because most probes get no second.
+ * A ring buffer of the last `limit` bytes, allocated on first use.
  *
  * Invariant: once full, `#next` is the position of the oldest byte.
  */
@@ -29,14 +28,8 @@ export class OutputBuffer {
   }
 
   write(chunk: Uint8Array): void {
-    const isFirst = this.#total === 0;
     this.#total += chunk.length;
-    if (isFirst && chunk.length < this.#limit) {
-      this.#ring = Buffer.from(chunk);
-      this.#next = chunk.length;
-      return;
-    }
-    if (this.#ring?.length !== this.#limit) this.#ring = Buffer.concat([this.#ring ?? NO_BYTES], this.#limit);
+    this.#ring ??= new Uint8Array(this.#limit);
     const retained = chunk.length > this.#limit ? chunk.subarray(chunk.length - this.#limit) : chunk;
     const untilEnd = this.#limit - this.#next;
     this.#ring.set(retained.subarray(0, untilEnd), this.#next);
@@ -45,7 +38,7 @@ export class OutputBuffer {
   }
 
   bytes(): Uint8Array {
-    if (this.#ring === undefined) return NO_BYTES;
+    if (this.#ring === undefined) return new Uint8Array();
     if (!this.isTruncated) return this.#ring.subarray(0, this.#total);
     const ordered = new Uint8Array(this.#limit);
     ordered.set(this.#ring.subarray(this.#next), 0);
