@@ -61,6 +61,8 @@ export interface UnreadableRow {
   readonly id?: string | undefined;
   /** Only if it is valid. */
   readonly address?: string | undefined;
+  /** The ID survives an edit of the address, so an unregistered one is a new row's. */
+  readonly isIdStable?: boolean;
 }
 
 /** A target without text. It declares nothing, but may have replaced a registered one. */

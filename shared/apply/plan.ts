@@ -231,6 +231,10 @@ export const idOfInput = (input: ServiceInput): string =>
 /** A row or target is one of many in an inventory. A definition is written to be applied with the rest of its file. */
 const isListed = (input: ServiceInput): boolean => 'row' in input || input.isTarget === true;
 
+/** An edit of the address leaves the `id` cell as it is, so a new ID is a new row. */
+const hasIdCell = (input: ServiceInput): boolean =>
+  'row' in input && input.fields?.has('id') === true && input.row.id !== '';
+
 const cellText = ({ column, message }: CellProblem): string => `, column ${column}: ${message}`;
 
 function repeatedId(
@@ -254,7 +258,11 @@ function planInput(input: ServiceInput, present: RegisteredInstance | undefined,
     kind: 'refused',
     problems: problems.map((problem) => location + problem),
     // `0.0.0.0` is a placeholder, which does not tell the row's instance.
-    row: { id: idOfInput(input), address: isAnyAddress(address ?? '') ? '' : address },
+    row: {
+      id: idOfInput(input),
+      address: isAnyAddress(address ?? '') ? '' : address,
+      isIdStable: hasIdCell(input),
+    },
   });
   if ('row' in input) {
     const cells = cellProblems(input, present, context);
@@ -340,9 +348,7 @@ function cellProblems(
             : 'name',
       message: 'without this column, the row fits several instances; add it',
     });
-  // An edit of the address leaves the `id` cell as it is, so a new ID is a new row.
-  const origins =
-    input.fields?.has('id') && row.id !== '' ? [] : possibleOrigins(row.name, parsePort(row.port), pruned);
+  const origins = hasIdCell(input) ? [] : possibleOrigins(row.name, parsePort(row.port), pruned);
   const placeholder =
     options.isUnattended &&
     cells.length === 0 &&

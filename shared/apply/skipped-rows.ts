@@ -80,10 +80,13 @@ export function unclaimed(
   const ids = new Set(unreadable.map(({ id }) => id?.toLowerCase()));
   const unknown = unreadable.filter(({ id }) => id === undefined || !isRegistered(id));
   const addresses = new Set(unknown.map(({ address }) => address?.toLowerCase() || undefined));
+  const addressOf = ({ Definition }: RegisteredInstance): string => Definition.Address?.toLowerCase() ?? '';
+  const known = new Set(missing.map(addressOf));
+  // A row whose address was edited may be that of any missing instance.
+  const mayHaveMoved = ({ address = '', isIdStable }: UnreadableRow): boolean =>
+    !isIdStable && known.size > 0 && !known.has(address.toLowerCase());
   return {
-    missing: missing.filter(
-      (each) => !ids.has(idKey(each)) && !addresses.has(each.Definition.Address?.toLowerCase() ?? ''),
-    ),
-    isCertain: !addresses.has(undefined),
+    missing: missing.filter((each) => !ids.has(idKey(each)) && !addresses.has(addressOf(each))),
+    isCertain: !addresses.has(undefined) && !unknown.some(mayHaveMoved),
   };
 }

@@ -55,7 +55,8 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
           : (mappingProblem(text, mapped, defaults) ??
             withAddedChecks(instance, defaults.check, mapped.cells));
       if (typeof definition === 'string') {
-        unreadable.push(job === '' ? {} : { id: instance.ID, address: instance.Address });
+        const isIdStable = mapped.cells.id !== undefined || addressLabel(defaults) !== undefined;
+        unreadable.push(job === '' ? {} : { id: instance.ID, address: instance.Address, isIdStable });
         return problems.push(`${location}: ${definition}`);
       }
       const names = inexact.filter((name) => !reported.has(name));
@@ -79,12 +80,16 @@ export function labelNames(documents: readonly Node[]): Set<string> {
 function mappingProblem(
   target: string,
   { cells }: MappedLabels,
-  { columns = {} }: EntryDefaults,
+  defaults: EntryDefaults,
 ): string | undefined {
-  const [label] = Object.entries(columns).find(([, field]) => field === 'address') ?? [];
+  const label = addressLabel(defaults);
   if (label !== undefined && cells.address === undefined)
     return `${quoted(target)} has no value for its address in the label ${quoted(label)}`;
   return COLUMNS.map((column) => cells[column] && cellProblem(column, cells[column])).find(Boolean);
+}
+
+function addressLabel({ columns = {} }: EntryDefaults): string | undefined {
+  return Object.keys(columns).find((label) => columns[label] === 'address');
 }
 
 function* groupMistakes(group: Node, targets?: Node, labels?: Node): Generator<[Node, string]> {

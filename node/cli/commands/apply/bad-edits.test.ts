@@ -145,6 +145,28 @@ describe('a row that cannot be read', () => {
     }
   });
 
+  test('stops pruning if it has a new address from which its ID derives', async () => {
+    const rows = (...more) => list('name,address,port,check.tcp', 'n,10.0.0.1,80,', ...more);
+    const run = await edit(rows('n,10.0.0.2,80,'), rows('n,10.0.0.9,80,10.0.0.9'));
+    expect(run).toMatchObject({ code: 1, writes: [], err: expect.stringContaining('nothing is pruned') });
+    expect((await edit(rows(), rows('n,10.0.0.9,80,10.0.0.9'))).err).not.toContain('nothing is pruned');
+    const groups = (host, tcp) =>
+      JSON.stringify([{ targets: ['10.0.0.1:80'] }, { targets: [`${host}:80`], labels: { tcp } }]);
+    expect(
+      await edit(
+        groups('10.0.0.2', ''),
+        groups('10.0.0.9', '10.0.0.9'),
+        '-yes -column tcp=check.tcp',
+        'n.json',
+      ),
+    ).toMatchObject({ code: 1, writes: [], err: expect.stringContaining('nothing is pruned') });
+  });
+
+  test('does not stop pruning if it has a new ID of its own', async () => {
+    const rows = (row) => list('id,name,address,port', 'a,n,10.0.0.1,80', row);
+    expect(idsOf(await edit(rows('b,n,10.0.0.2,80'), rows('c,n,10.0.0.9,http')))).toEqual(['a']);
+  });
+
   test('does not let a repeated ID move an instance', async () => {
     const before = list('id,name,address', 'a,n,10.0.0.1', 'b,n,10.0.0.2', 'c,n,10.0.0.3');
     expect(await edit(before, before.replace('\na,', '\nb,'))).toMatchObject({ code: 1, writes: [] });
