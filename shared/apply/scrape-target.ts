@@ -45,7 +45,6 @@ export function withDistinctTargets(
     const identity = JSON.stringify([Name, Address, Port, Tags, Object.entries(Meta).sort()]);
     return !seen.has(identity) && seen.add(identity) && targets.push(input.definition);
   });
-  const derivedId = (each: ServiceDefinition): string => idOf(each).toLowerCase().replace(/~\d+$/, '');
   const present = Map.groupBy(registered, derivedId);
   const numbers = new Map(
     [...Map.groupBy(targets, derivedId)].flatMap(([id, group]) => {
@@ -61,6 +60,11 @@ export function withDistinctTargets(
     if (ID === undefined) return input;
     return { ...input, definition: { ...input.definition, ID }, ...(!isExact && { isIdGuessed: true }) };
   });
+}
+
+/** The ID in lower case, without the number of a repeated target. */
+export function derivedId(definition: ServiceDefinition): string {
+  return idOf(definition).toLowerCase().replace(/~\d+$/, '');
 }
 
 /** Pairs targets with instances by all their labels, then by any unique one. The rest get the lowest free numbers. */

@@ -7,7 +7,7 @@ import type { ServiceDefinition } from '../model/definitions.ts';
 import type { EmptyTarget, UnreadableRow } from './input.ts';
 import { idKey, type RegisteredInstance } from './registry.ts';
 import { rowOf } from './row.ts';
-import { NO_HOST, netboxDevice, shownId } from './scrape-target.ts';
+import { derivedId, NO_HOST, netboxDevice, shownId } from './scrape-target.ts';
 import { looksLikeHost } from './tables/content.ts';
 
 /** Equal for two registrations of the same thing. Several pages or scrapes of one port differ. '' without an address. */
@@ -86,7 +86,11 @@ export function unclaimed(
   const mayHaveMoved = ({ address = '', isIdStable }: UnreadableRow): boolean =>
     !isIdStable && known.size > 0 && !known.has(address.toLowerCase());
   return {
-    missing: missing.filter((each) => !ids.has(idKey(each)) && !addresses.has(addressOf(each))),
+    // A target that its reader refuses is not numbered, so it may be any repetition of its ID.
+    missing: missing.filter(
+      (each) =>
+        !ids.has(idKey(each)) && !ids.has(derivedId(each.Definition)) && !addresses.has(addressOf(each)),
+    ),
     isCertain: !addresses.has(undefined) && !unknown.some(mayHaveMoved),
   };
 }

@@ -144,6 +144,17 @@ describe('-column', () => {
     ]);
   });
 
+  test.each([0, 1])('keeps both targets of one name if number %i loses its address', async (lost) => {
+    const pair = [1, 2].map((n) => device('sw1', { ip: `10.0.0.${n}`, groups: '' }));
+    const { instances } = await apply([...pair, device('sw2', { ip: '10.0.0.3' })], FLAGS);
+    const run = await apply(pair.with(lost, device('sw1')), FLAGS, instances);
+    expect([run.code, run.writes.length, Object.keys(byId(run)).sort()]).toEqual([
+      1,
+      1,
+      ['db-sw1', 'db-sw1~2'],
+    ]);
+  });
+
   test('follows a renamed target that keeps its address', async () => {
     const labels = { ip: '10.0.0.1', groups: '' };
     const { instances } = await apply([device('old', labels)], FLAGS);
