@@ -409,9 +409,15 @@ export function differences(
       (path.startsWith('meta.') && isSecretMeta(path.slice('meta.'.length))) ||
       /checks\.\d+\.(header|body|script_args)/.test(path) ||
       (path.endsWith('.http') && /[@?]/.test(from + to));
-    const shown = /^meta\.|tags/.test(path) ? [from, to].map(hideSecrets) : [from, to];
+    const shown = /^meta\.|tags/.test(path) ? [from, to].map(withShownTags).map(hideSecrets) : [from, to];
     return isHidden ? `${path}: (hidden)` : hidePasswords(`${path}: ${shown.join(' -> ')}`);
   });
+}
+
+/** @param json a list of tags, or another value, which is returned as it is */
+function withShownTags(json: string): string {
+  const value: unknown = json.startsWith('[') && JSON.parse(json);
+  return Array.isArray(value) ? JSON.stringify(value.map(shownTag)) : json;
 }
 
 /** `hideSecrets` leaves the rest of a URL readable, but does not understand JSON. */

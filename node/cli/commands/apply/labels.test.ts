@@ -21,6 +21,9 @@ describe('credentials', () => {
     authorization: 'Bearer example-8',
     __meta_netbox_custom_field_bmc: "{'user': 'a', 'password': 'example-9'}",
     __meta_netbox_config_context: '{"snmp": {"community": "example-10"}}',
+    context: JSON.stringify({ community: 'example-11', note: 'x'.repeat(600) }),
+    'bmc.login': "{'user': 'a', 'password': 'example-12'}",
+    'http.authorization': 'Bearer example-13',
   };
   const HARMLESS = { token_ttl: '1h', needs_password: 'False', bios: "{'password': False, 'token': ''}" };
   const groups = ['a', 'b'].map((host) => ({
@@ -38,6 +41,16 @@ describe('credentials', () => {
       ]);
       expect(byId(run)['node-b'].Meta).toMatchObject(HARMLESS);
       expect(run.err.match(/ipmi_password.*-allow-credentials/g)).toHaveLength(1);
+    }
+  });
+
+  test('in tags are hidden when they change or go', async () => {
+    const service = (...Tags) => ({ ID: 'a', Name: 'a', Tags: ['eu', ...Tags] });
+    const { instances } = await apply(service('psk:example-1'), '-allow-credentials');
+    for (const next of [service(), service('psk:example-2')]) {
+      const run = await apply(next, '-allow-credentials', instances);
+      expect([run.writes.length, run.out]).toEqual([1, expect.stringContaining('tags: ["eu","psk:***"] ->')]);
+      expect(run.out).not.toContain('example-');
     }
   });
 
