@@ -1,6 +1,6 @@
 /** Keeps Meta values and tags that hold credentials out of the registry, whatever the input's format. */
 
-import { hidePasswords, isCredentialName, quoted } from '../instances/passwords.ts';
+import { hasEvidentPassword, hidePasswords, isCredentialName, quoted } from '../instances/passwords.ts';
 import { ADDRESS_LABEL, labelOfTag, PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
@@ -18,7 +18,11 @@ type Labelled = Pick<ServiceDefinition, 'Meta' | 'Tags'>;
 
 export function isCredential(name: string, value: string): boolean {
   const ownName = name.replace(/^__(meta_(\w+_custom_field_)?|param_)/, '');
-  return (value !== '' && !YES_OR_NO.test(value) && isCredentialName(ownName)) || containsCredential(value);
+  return (
+    (value !== '' && !YES_OR_NO.test(value) && isCredentialName(ownName)) ||
+    containsCredential(value) ||
+    (holdsTarget(name) && hidePasswords(value) !== value)
+  );
 }
 
 /** A source exports its labels without anyone choosing them, so these are dropped instead of refused. */
@@ -31,7 +35,7 @@ export function withoutCredentialLabels(declared: readonly ServiceInput[]): {
   const harmless = new Set<string>();
   const isKept = ([name, value]: readonly [string, string]): boolean => {
     // Without its text, a target would be another one, so `credentialProblem` refuses it instead.
-    if (name === PROBE_TARGET_KEY || name === ADDRESS_LABEL) return true;
+    if (holdsTarget(name)) return true;
     if (harmless.has(name) && !containsCredential(value)) return true;
     if (!isCredential(name, '*')) harmless.add(name);
     if (!isCredential(name, value)) return true;
@@ -70,10 +74,12 @@ export function shownTag(tag: string): string {
     : tag;
 }
 
+const holdsTarget = (name: string): boolean => name === PROBE_TARGET_KEY || name === ADDRESS_LABEL;
+
 function containsCredential(value: string): boolean {
   return (
     value.startsWith('Bearer ') ||
-    (/[@=]/.test(value) && hidePasswords(value) !== value) ||
+    (/[@=]/.test(value) && hasEvidentPassword(value)) ||
     (value.includes('=') &&
       [...value.matchAll(PARAMETER)].some(
         ([, name = '', text = '']) => !YES_OR_NO.test(text) && isCredentialName(name),

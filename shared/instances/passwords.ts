@@ -1,28 +1,34 @@
 /** Keeps passwords out of plans, messages and IDs. */
 
-/** The text before a password. */
-const USERS = [
-  /:\/\/[^\s:/"[]{0,256}/,
-  // A MySQL DSN.
-  /(?<![\w.-])[\w.-]{1,256}(?=:(?!\/\/)[^\s"]{1,512}@\w+\()/,
-  // A URL without a scheme, but not a mail address, SIP address or image digest.
-  /(?:^|")(?!mailto:|sips?:)[\w.-]{1,256}(?=:(?!\/\/)[^\s"]{1,512}@(?!sha\d+:)[\w[])/,
-];
+/** The text before a password in a URL, and in a MySQL DSN. */
+const USERS = [/:\/\/[^\s:/"[]{0,256}/, /(?<![\w.-])[\w.-]{1,256}(?=:(?!\/\/)[^\s"]{1,512}@\w+\()/];
+/** The same in a URL without a scheme, but not in a mail address, SIP address or image digest. */
+const BARE_USER = /(?:^|")(?!mailto:|sips?:)[\w.-]{1,256}(?=:(?!\/\/)[^\s"]{1,512}@(?!sha\d+:)[\w[])/;
+const BEFORE_PORT_OR_PATH = /(?=:[^\s"]{1,512}@(?:[\w.-]{1,256}|\[[\w:.%]{1,64}\])(?::\d|\/))/;
 /** An unescaped password may contain `/` or `@`, but digits before a path are a port. */
-const IN_AUTHORITY = new RegExp(
-  String.raw`(${USERS.map(({ source }) => source).join('|')}):(?!\d+[/?#])[^\s"]{1,512}@`,
-  'g',
-);
+const inAuthority = (bareUser: string): RegExp =>
+  new RegExp(
+    String.raw`(${[...USERS.map(({ source }) => source), bareUser].join('|')}):(?!\d+[/?#])[^\s"]{1,512}@`,
+    'g',
+  );
+const IN_AUTHORITY = inAuthority(BARE_USER.source);
+const IN_EVIDENT_AUTHORITY = inAuthority(BARE_USER.source + BEFORE_PORT_OR_PATH.source);
 /** A space makes a URL invalid, but its password is still a secret. */
 const IN_MALFORMED_URL = /(:\/\/[^:/"[@,\n]{0,256}):(?!\d+(?:[/?#]|,? ))[^/"@\n]{1,512}@/g;
 const IN_QUERY = /([?&](?:password|passwd|pwd)=)[^\s&"]+/gi;
 
 /** Replaces the password of every URL in the text with `***`. */
 export function hidePasswords(text: string): string {
-  return text
-    .replace(IN_AUTHORITY, '$1:***@')
-    .replace(IN_MALFORMED_URL, '$1:***@')
-    .replace(IN_QUERY, '$1***');
+  return hideIn(text, IN_AUTHORITY);
+}
+
+/** For text that need not be an address. Without a scheme, port or path, `owner:alice@example.com` is no URL. */
+export function hasEvidentPassword(text: string): boolean {
+  return hideIn(text, IN_EVIDENT_AUTHORITY) !== text;
+}
+
+function hideIn(text: string, authority: RegExp): string {
+  return text.replace(authority, '$1:***@').replace(IN_MALFORMED_URL, '$1:***@').replace(IN_QUERY, '$1***');
 }
 
 const CREDENTIAL =

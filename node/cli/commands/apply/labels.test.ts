@@ -90,6 +90,9 @@ describe('credentials', () => {
   describe.each([
     'redis://u:example-1@a',
     'u:example-1@tcp(a:3306)/',
+    'u:example-1@a:5432',
+    'u:example-1@[fd00::1]:5432',
+    'u:example-1@a.test/db',
     'https://a.test/?api_key=example-1',
     'host=a password=example-1',
   ])('within %s', (text) => {
@@ -114,6 +117,24 @@ describe('credentials', () => {
     )['node-a'];
     expect([Meta.url, Checks]).toMatchObject([undefined, [{ HTTP: url }]]);
   });
+
+  test.each(['owner:alice@example.com', 'unit:getty@tty1', 'repo:git@a.test:ops/app'])(
+    'are not the tag or label %s',
+    async (text) => {
+      const fields = { Tags: [text], Meta: { note: text } };
+      expect(byId(await apply({ ID: 'a', Name: 'a', ...fields })).a).toMatchObject(fields);
+      expect(byId(await apply([{ targets: ['a'], labels: fields.Meta }]))['node-a'].Meta.note).toBe(text);
+    },
+  );
+
+  test.each(['u:example-1@a', `u:example-1@a?${'x'.repeat(600)}`])(
+    'in a target need no scheme, port or path (%#)',
+    async (target) => {
+      const run = await apply([{ targets: [target, 'b'] }]);
+      expect([run.code, run.err]).toEqual([1, expect.stringContaining('-allow-credentials')]);
+      expect(JSON.stringify(run.instances) + run.out + run.err).not.toContain('example-1');
+    },
+  );
 
   test('are not the tags that route to a service of such a name', async () => {
     const Tags = ['secret', 'traefik.http.routers.token.rule=Host(`a`)', 'urlprefix-/token strip=/token'];
