@@ -48,10 +48,16 @@ test.runIf(isPosix)('runs the child while holding the lock, then cleans up', asy
   expect(acquire?.query.get('flags')).toBe('3304740253564472344');
   const create = agent.requests.find((request) => request.path === '/v1/session/create');
   expect(JSON.parse(create?.body.toString() ?? '')).toEqual({
-    Name: "Consul lock for 'sleep'",
+    Name: 'Consul lock',
     TTL: '15s',
     Behavior: 'release',
   });
+});
+
+test('keeps the child command out of the name of the session', async () => {
+  expect((await runCli(['lock', 'app', 'PGPASSWORD=example-1 true'], agent)).code).toBe(0);
+  const create = agent.requests.findLast((request) => request.path === '/v1/session/create');
+  expect(JSON.parse(String(create?.body)).Name).not.toContain('example-1');
 });
 
 test('reports a failed child, which affects the exit code only with -child-exit-code', async () => {

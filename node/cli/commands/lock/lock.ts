@@ -23,7 +23,7 @@ const FLAGS = {
     3,
   ),
   n: int('Number of lock holders: 1 is a lock, more is a semaphore. Default 1.', 1),
-  name: text('Name of the session. Default: derived from the first word of the child command.'),
+  name: text('Name of the session. Default: "Consul lock".'),
   'pass-stdin': bool('Pass standard input to the child process.'),
   shell: bool('Pass the command to a shell. The default; -shell=false runs it directly.', true),
   timeout: duration(
@@ -72,8 +72,8 @@ export const command = clientCommand({
     );
     logVerbose('Attempting lock acquisition');
     const kind = limit === 1 ? keyLock(client, key) : semaphore(client, key, limit);
-    // Callers who cannot read the key see this name, so it has neither the prefix nor the arguments.
-    const sessionName = flags.name || `Consul lock for '${words.join(' ').replace(/\s.*/s, '')}'`;
+    // Callers who cannot read the key see this name, so it has neither the prefix nor the command.
+    const sessionName = flags.name || 'Consul lock';
     const acquired = acquireLock(kind, client, { sessionName, timeoutMs, monitorRetries }, io);
     const held = await withErrorPrefix('Lock acquisition failed', acquired);
     if (held === undefined) throw new Error('Shutdown triggered or timeout during lock acquisition');
