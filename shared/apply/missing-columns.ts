@@ -38,7 +38,7 @@ export function withKeptEndpoints(
   };
   /** Prefers the instances that have a default's value. */
   const candidates = (row: Row, lacking: Lacking): Row[] => {
-    const but = (column: string): Lacking => lacking.filter((each) => each !== column || row[each] === '');
+    const but = (column: string): Lacking => lacking.filter((each) => each !== column);
     // Another name and another port are a further service of the host, unless that would replace the first.
     const attempts = [but('name'), but('port'), ...(isPruning ? [lacking] : [])];
     return attempts.map((each) => matches(row, each)).find(({ length }) => length > 0) ?? [];

@@ -74,6 +74,20 @@ describe('a column that the table lacks', () => {
     ).toHaveLength(2);
   });
 
+  test('makes another -service without a port a further service, unless the run prunes', async () => {
+    const { instances } = await runApply('name,address,port,tags\nnode,10.0.0.1,9100,metrics', '-yes');
+    const run = await runApply('address,tags\n10.0.0.1,icmp', '-yes -service ping', { instances });
+    expect(definitionsOf(run)).toMatchObject([
+      { ID: 'node-10.0.0.1-9100', Tags: ['metrics'] },
+      { ID: 'ping-10.0.0.1', Tags: ['icmp'] },
+    ]);
+    for (const flags of ['-service node', '-service ping -prune'])
+      expect(await runApply('address\n10.0.0.1', `-yes ${flags}`, { instances })).toMatchObject({
+        code: 0,
+        writes: [],
+      });
+  });
+
   test('differs from an empty cell, which clears the value', async () => {
     const run = await edit(
       csv(),
