@@ -94,7 +94,8 @@ export async function readInput(paths: readonly string[], options: InputOptions 
   const inventories = parsed.flatMap(({ inventory }) => inventory ?? []);
   const lists = [...tables, ...inventories];
   own.warnings.push(...inventories.flatMap(unreadVariables));
-  for (const { text, isHarmless } of [...unusedColumns(parsed, options), ...unclearRows(lists, options)])
+  const forLabels = labelMappings(parsed, options);
+  for (const { text, isHarmless } of [...unusedColumns(parsed, forLabels), ...unclearRows(lists, options)])
     (isHarmless && options.isRecurring ? own.warnings : own.problems).push(text);
   // The files' own problems are reported even if no agent responds.
   const registered = await (lists.length > 0 ? options.readRegistered?.() : undefined)?.catch(
@@ -107,8 +108,8 @@ export async function readInput(paths: readonly string[], options: InputOptions 
     const source = downloads.find(({ bytes }) => bytes === files[at]?.bytes);
     if (source && entries < source.minEntries)
       return { ...emptyInput(), problems: [`${source.name}: ${PAGED}`] };
-    if (table === undefined || table.sheets.length < 2 || sheet !== '')
-      return read({ ...options, registered });
+    if (table === undefined) return read({ ...options, columns: forLabels, registered });
+    if (table.sheets.length < 2 || sheet !== '') return read({ ...options, registered });
     const choices = table.sheets.map((name) => `-sheet ${shellWord(name)}`).join(' or ');
     return {
       ...emptyInput(),
@@ -155,20 +156,26 @@ interface UnusedFlag {
   readonly isHarmless: boolean;
 }
 
-/** A mistyped title would otherwise leave its column to `-other-columns`. */
-function unusedColumns(files: readonly ParsedFile[], options: TableOptions): UnusedFlag[] {
+/** The mappings that name no column of a table. Only these apply to labels. */
+function labelMappings(files: readonly ParsedFile[], options: TableOptions): Record<string, string> {
   const columns = Object.entries(options.columns ?? {});
-  if (columns.length === 0 || files.every(({ entries }) => entries === 0)) return [];
+  if (columns.length === 0) return {};
   const sections = files.flatMap(({ table, fixed }) =>
     table ? layoutOf(table, { ...options, ...fixed }).sections : [],
   );
-  const known = new Set([
-    ...files.flatMap(({ labels = [] }) => [...labels].map(columnKey)),
-    ...sections.flatMap(({ headerRow, columns }) =>
+  const known = new Set(
+    sections.flatMap(({ headerRow, columns }) =>
       columns.flatMap(({ number, title }) => [`${number}`, `${headerRow}:${number}`, columnKey(title)]),
     ),
-  ]);
-  return columns
+  );
+  return Object.fromEntries(columns.filter(([title]) => !known.has(columnKey(title))));
+}
+
+/** A mistyped title would otherwise leave its column to `-other-columns`. */
+function unusedColumns(files: readonly ParsedFile[], forLabels: Record<string, string>): UnusedFlag[] {
+  if (files.every(({ entries }) => entries === 0)) return [];
+  const known = new Set(files.flatMap(({ labels = [] }) => [...labels].map(columnKey)));
+  return Object.entries(forLabels)
     .filter(([title]) => !known.has(columnKey(title)))
     .map(([title, field]) => ({
       text: `-column ${shellWord(title)}: no table has this column, and no target this label; use its title or its number from 1`,

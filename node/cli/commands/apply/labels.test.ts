@@ -1,4 +1,7 @@
-import { describe, expect, test } from 'vitest';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { runApply } from '../../testing/run-apply.ts';
 
 const apply = (content, flags = '', instances = [], name = 'node.json') =>
@@ -193,6 +196,24 @@ describe('-column', () => {
     const labels = { ip: '10.0.0.1', groups: '' };
     const { instances } = await apply([device('old', labels)], FLAGS);
     expect(Object.keys(byId(await apply([device('new', labels)], FLAGS, instances)))).toEqual(['db-new']);
+  });
+
+  test.each([
+    ['-column Mgmt=address', {}],
+    ['-column 2=address', {}],
+    ['-column 1:2=address', {}],
+    ['-column Mgmt=address -column Service=name', {}],
+    ['-column Mgmt=address -column ip=address', { Address: '10.0.0.3' }],
+  ])('%s maps only the labels that no table has as a column', async (flags, mapped) => {
+    const folder = mkdtempSync(join(tmpdir(), 'proconsul-labels-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    writeFileSync(join(folder, 'hosts.csv'), 'Service,Mgmt,Port\nweb,10.0.0.1,80');
+    const groups = [{ targets: ['10.0.0.2:9100'], labels: { service: 'shop', ip: '10.0.0.3' } }];
+    const run = await apply(groups, `-f ${folder} ${flags}`);
+    expect(byId(run), run.err).toMatchObject({
+      'web-10.0.0.1-80': {},
+      'node-10.0.0.2-9100': { Name: 'node', Address: '10.0.0.2', ...mapped },
+    });
   });
 
   test('refuses a name that no label has', async () => {
