@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { ConsulError } from '../../../shared/errors.ts';
 import { DIRECTION_STATUS, GENERATION_HEADER, PLACED_HEADER } from '../../../shared/http/virtual-agent.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { CLIENT_ADDRESS_HEADER } from '../../http/headers.ts';
@@ -7,6 +8,7 @@ import { kindOf } from '../../http/request-kind.ts';
 import { NodePool } from '../../upstream/node-pool.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { Heartbeats } from './heartbeats.ts';
+import { withoutServers } from './unresolved.ts';
 
 /** Both agents accept every heartbeat unless `denies` is set, as when the former has missed a move. */
 function setUp() {
@@ -117,4 +119,86 @@ test("a registration's response routes the first heartbeat, which names the gene
     { agent: 'new', generation: '0' },
     0,
   ]);
+});
+
+describe('without servers', () => {
+  const [A, B] = ['192.0.2.1', '192.0.2.2'];
+  const SHARED = { a: ['up'], b: [`up@${B}`], c: [] };
+
+  /** @param direction what the leader has told B before the outage, if anything */
+  async function outage(held, direction = undefined) {
+    const env = simulatedEnv(1);
+    const ids = structuredClone(held);
+    const pool = new NodePool([], env.random);
+    pool.apply(
+      Object.keys(ids).map((name) => ({ name, url: name, role: 'client', isAlive: true, level: 11 })),
+      0,
+    );
+    let isOutage = false;
+    const poller = {
+      isDegraded: () => isOutage,
+      isOutage: () => isOutage,
+      hasLeader: () => !isOutage,
+      backend: () => ({ kind: 'proconsul' }),
+      named: (headers) => headers,
+      sharedCheckMs: () => -Infinity,
+    };
+    const sendTo = async ({ name }, { target }) => {
+      if (ids[name] === undefined) throw new ConsulError('refused', 503, 'down', { applied: 'no' });
+      const id = decodeURIComponent(target.replace(/^.*\/|\?.*/g, ''));
+      return textResponse(ids[name].includes(id) ? 200 : 404, '', ['Reached', `${name} ${id}`]);
+    };
+    const context = { ...env, pool, poller, sendTo, settings: { retryDeadlineMs: 0 } };
+    const heartbeats = new Heartbeats(context, async () =>
+      textResponse(DIRECTION_STATUS, JSON.stringify({ ...direction, Subject: '' })),
+    );
+    const requestOf = (method, target, caller) => ({
+      ...internalRead(target, [CLIENT_ADDRESS_HEADER, caller]),
+      method,
+      kind: kindOf(method, target),
+    });
+    const reached = ({ headers, status }) => headerOf(headers, 'reached') ?? status;
+    const beat = async (caller) =>
+      reached(
+        await heartbeats.send(requestOf('PUT', '/v1/agent/check/fail/up?note=a', caller), 'check', 'up'),
+      );
+    const read = async (path, caller) => {
+      const request = requestOf('GET', `/v1/agent/${path}/up`, caller);
+      return reached((await withoutServers(context, request, { kind: 'service', id: 'up' })).response);
+    };
+    if (direction !== undefined) await beat(B);
+    isOutage = true;
+    return { beat, ids, read };
+  }
+
+  test("a request for a shared ID reaches its host's instance", async () => {
+    const { beat, ids, read } = await outage(SHARED);
+    for (const path of ['service', 'health/service/id'])
+      expect([await read(path, A), await read(path, B)]).toEqual(['a up', `b up@${B}`]);
+    for (let i = 0; i < 2; i++) expect([await beat(A), await beat(B)]).toEqual(['a up', `b up@${B}`]);
+    ids.b = undefined;
+    expect(await beat(B)).toBe(503);
+  });
+
+  test.each([
+    ['does not respond', undefined],
+    ['has lost it', []],
+  ])('a known stored ID is the only one to look for if its agent %s', async (_, left) => {
+    const direction = { Agents: [{ Name: 'b', Generation: 7 }], ID: 'up@host' };
+    const { beat, ids } = await outage({ ...SHARED, b: ['up@host'] }, direction);
+    ids.b = left;
+    expect([await beat(B), await beat(B)]).toEqual([503, 503]);
+    ids.c = ['up@host'];
+    expect([await beat(B), await beat(B)]).toEqual(['c up@host', 'c up@host']);
+  });
+
+  test("an agent's own check is not looked for at other agents", async () => {
+    const { beat, ids } = await outage({ a: ['up'], b: ['up'] }, { Agents: [{ Name: 'b' }] });
+    ids.b = undefined;
+    expect(await beat(B)).toBe(503);
+  });
+
+  test("an agent that is down does not stop other agents' heartbeats", async () => {
+    expect(await (await outage({ a: ['up'], b: undefined })).beat(B)).toBe('a up');
+  });
 });

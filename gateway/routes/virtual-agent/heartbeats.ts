@@ -25,7 +25,7 @@ import { outcomeOf, truthfully, withEffects } from './outcome.ts';
 import { deliverFloating } from './relay.ts';
 import { retrying } from './retry.ts';
 import { directionIn, nodeNamed, poolView, type ToLeader } from './to-leader.ts';
-import { type Subject, unlessOrphaned, withoutServers } from './unresolved.ts';
+import { type Subject, undetermined, unlessOrphaned, withoutServers } from './unresolved.ts';
 
 /** Where one caller's heartbeats for one ID go. */
 interface Route {
@@ -48,6 +48,8 @@ const MAX_AGE_MS = 60_000;
 const LOOKUP_RETRY_MS = 2000;
 /** A silent leader must not use up a short TTL. */
 const LOOKUP_LIMIT_MS = 1000;
+/** The `namedMs` of a route that was found without the servers. It serves until there is a leader to ask. */
+const NEVER = Number.NEGATIVE_INFINITY;
 const INTERNAL: ReadonlySet<string> = new Set([PLACED_HEADER]);
 
 const withoutGeneration = derivedHeaders((headers) => [...headers, GENERATION_HEADER, '0']);
@@ -97,33 +99,56 @@ export class Heartbeats {
   }
 
   async #attempt(request: PoolRequest, subject: Subject): Promise<UpstreamResponse> {
-    const { isLongRunning, poller, settings } = this.#context;
+    const { poller } = this.#context;
     const key = keyOf(request, subject);
-    let route = this.#routes.get(key);
+    const route = this.#routes.get(key);
+    const wasDegraded = poller.isDegraded();
     // Only a leader moves a service.
-    if (route !== undefined && (this.#isCurrent(route) || poller.isDegraded())) {
-      const response = await this.#deliver(request, route);
-      if (response !== undefined && response.status !== 404 && response.status !== 403) return response;
-      if (response?.status === 404) this.#routes.delete(key);
-      route = undefined;
-    }
-    const response = poller.isOutage() ? undefined : await this.#ask(request, subject, key, {});
-    const fallback = response ?? (route && (await this.#deliver(request, route)));
-    if (fallback !== undefined) return fallback;
-    const { node, response: found } = await withoutServers(this.#context, request, subject);
-    // The servers may only be stalling. A Worker has too few subrequests to find out.
-    const mayPass = isLongRunning && !poller.isOutage(settings.retryDeadlineMs);
-    if (node === undefined && found.status === 503 && mayPass)
+    const isUsable = route !== undefined && (this.#isCurrent(route) || wasDegraded);
+    const first = isUsable ? await this.#deliver(request, route) : undefined;
+    if (first !== undefined && first.status !== 404 && first.status !== 403) return first;
+    // Without servers, nothing else would know the stored ID.
+    if (first?.status === 404 && route?.id === undefined) this.#routes.delete(key);
+    const ask = () => (poller.isOutage() ? undefined : this.#ask(request, subject, key, {}));
+    const response =
+      (await ask()) ??
+      (route !== undefined && !isUsable ? await this.#deliver(request, route) : undefined) ??
+      // If the leader has been lost meanwhile, any server responds now.
+      (!wasDegraded && poller.isDegraded() ? await ask() : undefined);
+    if (response !== undefined) return response;
+    // An agent's own check does not move, and another agent's may have the same ID.
+    if (first === undefined && route !== undefined && isAgentLocal(route)) return this.#undetermined(subject);
+    return this.#search(request, subject, key, route);
+  }
+
+  /** Finds the agent without the servers. @param known the route that has failed */
+  async #search(
+    request: PoolRequest,
+    subject: Subject,
+    key: string,
+    known: Route | undefined,
+  ): Promise<UpstreamResponse> {
+    const {
+      node,
+      response,
+      id = known?.id,
+    } = await withoutServers(
+      this.#context,
+      withStoredId(request, known?.id),
+      { ...subject, id: known?.id ?? subject.id },
+      known !== undefined,
+    );
+    if (node === undefined) return response.status === 503 ? this.#undetermined(subject) : response;
+    this.#remember(key, { node, deaths: node.deaths, generation: undefined, id, namedMs: NEVER });
+    return response;
+  }
+
+  /** @throws ConsulError that is retried, if the servers may only be stalling. A Worker has too few subrequests to find out. */
+  #undetermined(subject: Subject): UpstreamResponse {
+    const { isLongRunning, poller, settings } = this.#context;
+    if (isLongRunning && !poller.isOutage(settings.retryDeadlineMs))
       throw retryable(undeterminedText(subjectOf(subject)));
-    // It serves until there is a leader to ask.
-    if (node !== undefined)
-      this.#remember(key, {
-        node,
-        deaths: node.deaths,
-        generation: undefined,
-        namedMs: Number.NEGATIVE_INFINITY,
-      });
-    return found;
+    return undetermined(subject);
   }
 
   /** Asks the leader, and delivers to the agents that it names. @returns undefined if the servers cannot tell */
@@ -179,7 +204,7 @@ export class Heartbeats {
   /** @returns undefined if the agent did not get it @throws ConsulError if that is unknown, and no relay can tell */
   async #deliver(given: PoolRequest, route: Route): Promise<UpstreamResponse | undefined> {
     const { generation, id, node } = route;
-    const request = id === undefined ? given : { ...given, target: withId(given.target, id) };
+    const request = withStoredId(given, id);
     const headers = generation
       ? [...request.headers, GENERATION_HEADER, `${generation}`]
       : withoutGeneration(request.headers);
@@ -223,12 +248,18 @@ function keyOf(request: PoolRequest, { id, kind }: Subject): string {
   return `${kind} ${callerOf(request)} ${token.length} ${token}${id}`;
 }
 
-/** @param target `/v1/agent/KIND/VERB/ID`, with or without a query */
-function withId(target: string, id: string): string {
-  return target.replace(
+function isAgentLocal({ generation, namedMs }: Route): boolean {
+  return generation === undefined && namedMs !== NEVER;
+}
+
+/** @param request for `/v1/agent/KIND/VERB/ID`, with or without a query */
+function withStoredId(request: PoolRequest, id: string | undefined): PoolRequest {
+  if (id === undefined) return request;
+  const target = request.target.replace(
     /^((?:\/[^/?]*){4}\/)[^?]*/,
     (_, start: string) => start + encodeURIComponent(id.toWellFormed()),
   );
+  return { ...request, target };
 }
 
 function pending(subject: Subject): ConsulError {

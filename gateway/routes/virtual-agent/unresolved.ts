@@ -3,6 +3,8 @@
 import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import { subjectOf, undeterminedText } from '../../../shared/http/virtual-agent.ts';
+import { machineAt } from '../../../shared/instances/machine-checks.ts';
+import { callerOf } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
@@ -19,22 +21,32 @@ export interface Subject {
 interface Found {
   readonly response: UpstreamResponse;
   readonly node?: PoolNode;
+  /** The stored ID, if it is a derived one. */
+  readonly id?: string;
 }
 
 /** Bounds the time, and a Worker's subrequests. */
 const MAX_TRIED = 16;
 
-/** For heartbeats and reads, which change nothing for good. */
+/**
+ * For heartbeats and reads, which change nothing for good.
+ *
+ * @param isStored the request has the stored ID. Otherwise the ID may be another host's, so the caller's derived one comes first.
+ */
 export async function withoutServers(
   context: Context,
   request: PoolRequest,
   subject: Subject,
+  isStored = false,
 ): Promise<Found> {
   // A client agent may have been ejected only because it was waiting for the servers.
   const nodes = context.pool
     .nodes()
     .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
-  return (await tryEach(context, request, subject, nodes)).found ?? { response: undetermined(subject) };
+  const derived = isStored ? undefined : await tryDerived(context, request, subject, nodes);
+  return (
+    derived ?? (await tryEach(context, request, subject, nodes)).found ?? { response: undetermined(subject) }
+  );
 }
 
 export function orphanKeepers({ awaited, pool }: Context): PoolNode[] {
@@ -58,20 +70,35 @@ export async function unlessOrphaned(
   );
 }
 
-/** Sends the request to one agent after the other, in the order in which the leader would have placed the ID. */
+/** Asks the agents at once, because usually none has the ID, and the timeouts of silent ones would add up. */
+async function tryDerived(
+  context: Context,
+  request: PoolRequest,
+  { id: requested, kind }: Subject,
+  all: readonly PoolNode[],
+): Promise<Found | undefined> {
+  const machine = machineAt(callerOf(request));
+  if (machine === undefined) return undefined;
+  const subject = { kind, id: `${requested}@${machine}` };
+  // The ID ends the path.
+  const target = request.target.replace(/\?|$/, `${encodeURIComponent(`@${machine}`)}$&`);
+  const results = await Promise.all(
+    likeliest(context, request, subject, all).map((node) =>
+      tryEach(context, { ...request, target }, subject, [node]),
+    ),
+  );
+  const found = results.find((result) => result.found?.node !== undefined)?.found;
+  return found && { ...found, id: subject.id };
+}
+
+/** Sends the request to one agent after the other. */
 async function tryEach(
   context: Context,
   request: PoolRequest,
   subject: Subject,
   all: readonly PoolNode[],
 ): Promise<{ found?: Found; isComplete: boolean }> {
-  const nodes = byRendezvous(
-    placedIdOf(subject),
-    all.filter((node) => isTrusted(context, node, request)),
-    nameOf,
-  )
-    .sort((a, b) => Number(a.role === 'server') - Number(b.role === 'server'))
-    .slice(0, MAX_TRIED);
+  const nodes = likeliest(context, request, subject, all);
   let isComplete = nodes.length === all.length;
   let denial: Found | undefined;
   for (const node of nodes) {
@@ -93,6 +120,22 @@ async function tryEach(
   return { ...(denial && { found: denial }), isComplete };
 }
 
-function undetermined(subject: Subject): UpstreamResponse {
+/** The agents that may get the request, in the order in which the leader would have placed the ID. */
+function likeliest(
+  context: Context,
+  request: PoolRequest,
+  subject: Subject,
+  all: readonly PoolNode[],
+): PoolNode[] {
+  return byRendezvous(
+    placedIdOf(subject),
+    all.filter((node) => isTrusted(context, node, request)),
+    nameOf,
+  )
+    .sort((a, b) => Number(a.role === 'server') - Number(b.role === 'server'))
+    .slice(0, MAX_TRIED);
+}
+
+export function undetermined(subject: Subject): UpstreamResponse {
   return textResponse(503, undeterminedText(subjectOf(subject)));
 }

@@ -60,14 +60,14 @@ export function writeFloating(
   );
 }
 
-/** Without a leader, any server can name an agent, which then confirms it. Only a leader can deny the ID. */
+/** Without a leader, any server can name an agent, which then confirms it, or ignore a predecessor's heartbeat. Only a leader can deny the ID. */
 export async function locate(
   request: HttpRequest,
   subject: Omit<VirtualLookup, 'caller' | 'selection'>,
 ): Promise<VirtualOutcome> {
   const lookup = { ...subject, caller: request.callerAddress, selection: selectionOf(request) };
   const { value } = await readAtServers(request, virtualAgentLocate, lookup);
-  if (value.direction !== undefined || !lookup.selection.isLeaderless) return value;
+  if (value.refusal === undefined || !lookup.selection.isLeaderless) return value;
   return (await readAtServers(request, virtualAgentLocate, lookup, { consistency: 'default' })).value;
 }
 

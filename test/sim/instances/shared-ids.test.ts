@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { headerOf } from '../../../gateway/http/message.ts';
-import { SecuredCluster } from '../secured/cluster.ts';
+import { SERVERS, SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
 import { Agents } from './agents.ts';
 import { runSharedIds } from './shared-ids.ts';
@@ -199,6 +199,23 @@ test("a predecessor's heartbeats do not count, and bring it back once its succes
     await register(A, fixed);
     expect([await beat(A), await instances('?passing')]).toEqual([200, { only: A }]);
   }));
+
+test.each([0, 5000])("a predecessor's heartbeat does not count %i ms after the leader was lost", (afterMs) =>
+  run(async ({ cluster, from, register }) => {
+    const leader = SERVERS.find((node) => cluster.agent(node).server.isLeader());
+    const [follower, survivor] = SERVERS.filter((node) => node !== leader);
+    // The gateway may send the token to this agent, and so would find the check there.
+    const headers = ['X-Proconsul-Floating', '1'];
+    await register(A, { ID: 'only' }, { via: survivor, headers });
+    await register(B, { ID: 'only' });
+    await cluster.sleep(2000);
+    const status = () => cluster.agent(survivor).local.checks().get('service:only')?.Status;
+    expect(status()).toBe('passing');
+    for (const node of [leader, follower]) cluster.kill(node);
+    await cluster.sleep(afterMs);
+    expect([(await from(A, 'check/fail/service:only')).status, status()]).toEqual([200, 'passing']);
+  }),
+);
 
 test('a registration does not erase an address', () =>
   run(async ({ from, instances, register }) => {
