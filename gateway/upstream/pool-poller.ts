@@ -202,7 +202,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     presence?.listed(listing.isHidden ? !isDenied : !listing.isPlain, clock.monotonicMs());
     log.permission(isDenied, hasLeader);
     // A client agent that cannot resolve the gateway's token for lack of servers also lists nothing.
-    if (listing.isHidden && hasListed) return;
+    // A saved pool still gives way once there is a leader, because only a listing has the agents' levels.
+    if (listing.isHidden && hasListed && (!hasLeader || latest?.isPlain === false)) return;
     latest = listing;
     backend = backendOf(listing, backend);
     pool.excluded = listing.excluded;

@@ -74,6 +74,24 @@ test('a gateway that restarts without servers finds the client agents in its sav
   await expectHeartbeatsToArrive();
 });
 
+test('a gateway that may no longer list its saved pool uses the configured agents', async () => {
+  const state = { ...createMemoryState(1e6, () => 0), close: async () => undefined };
+  await (await openTestApp(pool, {}, state)).stop();
+  pool.hidesPool = true;
+  gateway = startTestApp(pool, {}, state);
+  for (let poll = 0; poll < 2; poll++) await gateway.poller.refresh();
+  for (const path of ['/ready', '/v1/agent/services'])
+    expect((await gateway.app.request(path)).status, path).toBe(200);
+  expect(gateway.poller.backend().kind).toBe('hidden-pool');
+});
+
+test('a pool that the gateway has listed itself outlasts a hidden listing', async () => {
+  gateway = await openTestApp(pool);
+  pool.hidesPool = true;
+  for (let poll = 0; poll < 2; poll++) await gateway.poller.refresh();
+  await expectHeartbeatsToArrive();
+});
+
 test('in front of Consul, an agent that fails is not assumed to lack the ID', async () => {
   pool.hasPoolRoute = false;
   gateway = await openTestApp(pool);
