@@ -95,7 +95,10 @@ export function leaderProxy(context: Context): AgentBackend {
         routing.startsWith('remove-') && queryValue(splitTarget(request.target).query, 'cas') === undefined;
       const mayBeAbsent = !node?.isAlive && name !== NO_AGENT && !pool.excluded?.has(name.toLowerCase());
       if (isRemoval && mayBeAbsent && request.body.kind !== 'stream') {
-        const response = await write(proxy, request, { named: agentKey(name) }, 'gives-up');
+        // A live agent outside the pool would otherwise count as one that has stopped responding.
+        const isOutside = (node ?? nodeNamed(context, name)) === undefined;
+        const view = { named: agentKey(name), ...(isOutside && { pool: [] }) };
+        const response = await write(proxy, request, view, 'gives-up');
         if (response.status !== 404) return response;
       }
       return node ? sendTo(node, request) : unknownAgent(pool, name);

@@ -135,6 +135,23 @@ test('an agent that only the gateway cannot reach drops its copy of a deregister
     expect(await cluster.ok('GET', 'agent/services', { via: HOME })).toEqual({});
   }));
 
+test.each([
+  ['all respond', ''],
+  ['include one that has never responded', `,http://alias:${HTTP_PORT}`],
+])('a live agent is not taken for dead by a gateway without a token whose agents %s', (_, more) =>
+  SecuredCluster.run(async (cluster) => {
+    await cluster.ok('PUT', 'agent/service/register', { via: HOME, body: WEB });
+    cluster.gateway('gateway').end();
+    cluster
+      .gateway('gateway')
+      .boot({ GATEWAY_NODES: `http://${cluster.ipOf('server1')}:${HTTP_PORT}${more}` });
+    await cluster.sleep(10_000);
+    for (const path of [DEREGISTER, 'agent/check/deregister/one'])
+      expect((await cluster.call('PUT', path, { headers: ['X-Proconsul-Node', HOME] })).status).toBe(404);
+    expect(await cluster.ok('GET', 'health/checks/a-web')).toHaveLength(2);
+  }),
+);
+
 describe('while its agent has left', () => {
   const AT = { Address: '192.0.2.1' };
   const named = (node) => ({ headers: ['X-Proconsul-Node', node] });
