@@ -13,11 +13,13 @@ import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/d
 import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
   catalogRegister,
   floatingAssign,
+  floatingDecline,
   floatingHostBound,
   floatingInventory,
   floatingList,
@@ -313,6 +315,46 @@ describe('moving', () => {
     await env.clock.advanceAsync(20_000);
     expect(harness.value(floatingList, {})).toEqual([]);
     expect([n1.services().get('web')?.Port, catalog()]).toEqual([99, ['n1 alive=passing']]);
+  });
+});
+
+describe("a placement with the ID of an agent's own service", () => {
+  const ports = () => [n1, n2].map((agent) => agent.services().get('web')?.Port);
+
+  /** Moves the floating service to n2 while the catalog lacks that agent's own, as after its return. */
+  async function collide(decline: () => boolean): Promise<void> {
+    await n1.previousRelease.place(CALLER, web({ Port: 1 }), FLOATING);
+    await n2.registerService(CALLER, web({ Port: 2 }), DIRECT);
+    await settle();
+    const { write } = backend;
+    vi.spyOn(backend, 'write').mockImplementation(async (endpoint, ...rest) =>
+      endpoint === floatingDecline ? decline() : write(endpoint, ...rest),
+    );
+    onTestFinished(() => void vi.restoreAllMocks());
+    harness.write(catalogDeregister, { Datacenter: '', Node: 'n2', ServiceID: 'web', CheckID: '' });
+    await move('n2');
+  }
+
+  it.each([
+    ['a server is not upgraded', upgradeRequired('Floating.Decline', 11, ['s1'])],
+    ["the agent's token is denied", permissionDenied()],
+  ])('is declined later if %s', async (_, error) => {
+    let isRefused = true;
+    await collide(() => {
+      if (isRefused) throw error;
+      harness.write(floatingAssign, { moves: [{ id: 'web', generation: generation(), node: 'n1' }] });
+      return true;
+    });
+    await env.clock.advanceAsync(200_000);
+    expect(ports()).toEqual([undefined, 2]);
+    isRefused = false;
+    await env.clock.advanceAsync(20_000);
+    expect([ports(), catalog().length]).toEqual([[1, 2], 2]);
+  });
+
+  it('replaces that service if no other agent can take it', async () => {
+    await collide(() => false);
+    expect(ports()).toEqual([undefined, 1]);
   });
 });
 

@@ -36,7 +36,6 @@ import { maintenanceCheck } from '../../definitions/maintenance.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { follow } from '../../lib/follow.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
-import { isBelowLevel } from '../../rpc/call-level.ts';
 import {
   catalogHolders,
   floatingChecks,
@@ -460,12 +459,11 @@ export class PlacementReconciler {
 
   /** Another agent takes the placement. If none can, the later registration replaces the earlier, if its token allows that. */
   async #resolveIdConflict(placed: PlacedService, own: ServiceRecord): Promise<void> {
-    const { backend, fileToken, log, onDeclined, registry } = this.#options;
+    const { backend, fileToken, log, registry } = this.#options;
     const { id, generation } = placed;
     const token = own.token || (own.source === 'file' ? (fileToken?.() ?? '') : '');
+    if (this.#replacedByFiles.get(id) !== placed.since && (await this.#decline(placed))) return;
     try {
-      if (this.#replacedByFiles.get(id) !== placed.since && (await this.#decline(placed)))
-        return onDeclined?.();
       if (!registry.state.isRepeated('service', own.service.ID)) {
         await backend.write(floatingDeregister, { id, generation, release: true }, this.#call(token));
         return;
@@ -482,15 +480,21 @@ export class PlacementReconciler {
     this.#apply(placed);
   }
 
-  /** @returns whether the placement has left this agent */
+  /**
+   * The next listing repeats an attempt that has not moved the placement. Never rejects.
+   *
+   * @returns false only if the leader has found that no other agent can take it
+   */
   async #decline({ generation, id, node }: FloatingPlace): Promise<boolean> {
-    const { agentToken, backend } = this.#options;
+    const { agentToken, backend, log, onDeclined } = this.#options;
     try {
-      return await backend.write(floatingDecline, { id, generation, node }, this.#call(agentToken()));
+      if (!(await backend.write(floatingDecline, { id, generation, node }, this.#call(agentToken()))))
+        return false;
+      onDeclined?.();
     } catch (error) {
-      if (isBelowLevel(error) || isDenied(error)) return false;
-      throw error;
+      log.warn('failed to decline floating service', { service: id, error: toConsulError(error).message });
     }
+    return true;
   }
 
   /** @param renewed the checks that the write has registered */

@@ -64,7 +64,11 @@ export function chooseHost(
   throw new ConsulError('refused', 503, NO_HOST);
 }
 
-/** Moves a service away from an agent that has an own one with its ID. @returns whether it is no longer there */
+/**
+ * Moves a service away from an agent that has an own one with its ID. If another write overtakes the move, the agent declines again.
+ *
+ * @returns false only if no other agent can take it
+ */
 export async function decline(
   floating: FloatingParts,
   { generation, id, node }: FloatingPlace,
@@ -73,9 +77,10 @@ export async function decline(
   const record = context.tables().floating.get(nameKey(id));
   if (record?.generation !== generation || nameKey(record.node) !== nameKey(node)) return true;
   const [host] = candidates(floating, record, '', new Map());
-  if (host === undefined) return false;
-  const moved = await context.state.write(floatingAssign, { moves: [{ id, generation, node: host.name }] });
-  return moved.length > 0;
+  if (host === undefined || record.parts.some((part) => isTaken(context.tables(), host.key, part)))
+    return false;
+  await context.state.write(floatingAssign, { moves: [{ id, generation, node: host.name }] });
+  return true;
 }
 
 /** The willing agents, best first. */
