@@ -505,3 +505,16 @@ it('removes an instance that shares its ID once it has been critical for 72 hour
   await env.clock.advanceAsync(2 * 3_600_000);
   expect(catalog()).toEqual(['n1 other=critical']);
 });
+
+it("an instance that shares its ID keeps one check's longer delay, although another check has none", async () => {
+  harness.raiseLevel();
+  const Checks = [ttl({ DeregisterCriticalServiceAfter: 75 * 3600e9 }), ttl({ CheckID: 'more' })];
+  await n1.previousRelease.place(CALLER, web({ Checks }), FLOATING);
+  harness.apply(
+    decided({ drops: [], outcome: { warnings: [] }, shared: [{ serviceId: 'web', item: 'service web' }] }),
+  );
+  await env.clock.advanceAsync(74 * 3_600_000);
+  expect(catalog()).toHaveLength(1);
+  await env.clock.advanceAsync(2 * 3_600_000);
+  expect(catalog()).toEqual([]);
+});

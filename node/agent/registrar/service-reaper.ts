@@ -82,11 +82,21 @@ export class ServiceReaper {
   *#candidates(): Iterable<ReapCandidate> {
     const { state } = this.#options;
     for (const [checkId, { check, definition, criticalSinceMs }] of state.checkRecords()) {
-      const defaultMs = definition && state.service(check.ServiceID)?.floating?.sharesId ? SUCCEEDED_MS : 0;
+      const defaultMs = definition ? defaultDelayMs(state, check.ServiceID) : 0;
       const afterMs = deregisterAfterMs(
         (definition?.DeregisterCriticalServiceAfter ?? 0) / NS_PER_MS || defaultMs,
       );
       yield { checkId, serviceId: check.ServiceID, criticalSinceMs, deregisterAfterMs: afterMs };
     }
   }
+}
+
+/** 0 unless the service shares its ID and none of its checks sets a delay. */
+function defaultDelayMs(state: LocalState, serviceId: string): number {
+  if (!state.service(serviceId)?.floating?.sharesId) return 0;
+  const hasDelay = state.checkIdsOf(serviceId).some((id) => {
+    const record = state.check(id);
+    return ((record?.definition ?? record?.forbidden)?.DeregisterCriticalServiceAfter ?? 0) > 0;
+  });
+  return hasDelay ? 0 : SUCCEEDED_MS;
 }
