@@ -102,7 +102,7 @@ const FAULTS: Record<string, Fault> = {
   },
   'a gateway cut off from a client agent': {
     inject: (cluster) => cut(cluster, 'gateway', ['client1']),
-    client: async (cluster) => 'local' in (await cluster.ok('GET', 'agent/services')),
+    client: async (cluster) => 'client1/local' in (await cluster.ok('GET', 'agent/definitions')),
     finding: 'gateway-unreachable',
   },
   'a revoked gateway token': {
@@ -217,7 +217,7 @@ test('an agent that the gateway has never reached is only a warning', { tags: 'l
       cluster.gateway('gateway').end();
       cut(cluster, 'gateway', ['client1']);
       cluster.restartGateway('gateway');
-      await cluster.ok('GET', 'agent/services');
+      await cluster.call('GET', 'agent/services', { headers: ['X-Proconsul-Node', 'client1'] });
       await cluster.sleep(70_000);
       expect(await cluster.runDoctor('server1')).toMatch(/^No findings.*Warning: agent-never-reached/s);
     },

@@ -208,7 +208,7 @@ describe.runIf(canRun)('a reader of both guides', () => {
     );
     await eventually(
       async () => {
-        await curl('agent/services', undefined, { port: 8530 });
+        await curl('agent/services', undefined, { port: 8530, flags: `-H "X-Proconsul-Node: ${first}"` });
         return log('bare.log').includes("refuses this gateway's client certificate");
       },
       'the reason',

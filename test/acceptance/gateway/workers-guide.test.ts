@@ -70,6 +70,8 @@ test("the guide's commands register, resolve and deregister a service, and no re
   const anonymous = examples[1].commands.replace('$CONSUL_HTTP_TOKEN', '');
   expect(await shell(anonymous)).toContain('Permission denied');
   // The client agent is not among the configured ones.
+  const headers = { 'X-Consul-Token': cluster.token, 'X-Proconsul-Node': cluster.clients[0].name };
+  expect((await cluster.fetch(worker, 'agent/self', { headers })).status).toBe(200);
   expect(tunnel.destinations).toContain(cluster.clients[0].url);
 });
 

@@ -56,8 +56,8 @@ export const BUGS: readonly ReadBug[] = [
   ]),
   real('digest-ignores-body', 'confirmed views', /gateway (default|consistent) /, [
     'node/http/respond.ts',
-    '.update(JSON.stringify(headers)).update(body)',
-    '',
+    "start + hash('sha256', body, 'base64url')",
+    "'constant'",
   ]),
   bugsOf('simulator', 'outage')('stored-response-not-replaced', 'stale-if-error', /gateway stale /, [
     'gateway/cache/last-known-good.ts',

@@ -40,7 +40,8 @@ test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, as
     trace.push(what);
     if (step.kind === 'move') {
       if (await move(cluster, gateway, step.service)) seen.add('move');
-    } else if (step.kind === 'request' && isAmbiguous(step, state)) {
+    } else if (step.kind === 'request' && takesOtherCheck(step, state)) continue;
+    else if (step.kind === 'request' && step.isForNode) {
       expect(await gateway.send(step), what).toEqual({
         status: 400,
         body: expect.stringMatching(/^Ambiguous/),
@@ -68,11 +69,10 @@ test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, as
     );
 });
 
-/** The writes that docs/reference/compatibility.md lists as refused. Consul does not receive them. */
-function isAmbiguous({ claims, isForNode }: ApiRequest, { checks }: State): boolean {
-  return (
-    isForNode ?? claims?.checks.some((id) => id in checks && checks[id].ServiceID !== claims.service) ?? false
-  );
+/** Consul moves such a check, whereas the gateway derives another ID, as docs/reference/compatibility.md says. */
+function takesOtherCheck({ claims, isForNode }: ApiRequest, { checks }: State): boolean {
+  if (isForNode !== undefined || claims === undefined) return false;
+  return claims.checks.some((id) => id in checks && checks[id].ServiceID !== claims.service);
 }
 
 /** Consul 1.8 responds with 200, and 1.16 with 404. */
