@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { RE2Set } from 're2js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { withinDeadline } from './deadline.ts';
@@ -37,4 +38,19 @@ test("the first call warms up the library's compiler before its deadline starts"
   const compiled = () => add.mock.calls.map(([source]) => source.split('|').length);
   expect(fresh.withinDeadline(compiled, tooSlow)).toEqual([250]);
   expect(fresh.withinDeadline(compiled, tooSlow)).toEqual([250]);
+});
+
+test.skipIf(process.platform === 'win32')('a shortage of file descriptors does not end the process', () => {
+  const script = `
+    import { closeSync, openSync } from 'node:fs';
+    import { withinDeadline } from '${import.meta.resolve('./deadline.ts')}';
+    const { stdout } = process;
+    const held = [];
+    try {
+      for (;;) held.push(openSync('/dev/null'));
+    } catch {}
+    for (let free = 0; free < 12; free++, closeSync(held.pop())) stdout.write(withinDeadline(() => '.', Error));`;
+  const command = 'ulimit -n 128; exec "$0" --input-type=module -e "$1"';
+  const { signal, stdout } = spawnSync('sh', ['-c', command, process.execPath, script], { encoding: 'utf8' });
+  expect({ signal, stdout }).toEqual({ signal: null, stdout: '.'.repeat(12) });
 });

@@ -1,6 +1,9 @@
 /** Interrupts a synchronous computation, such as a library's, that takes too much CPU time. */
 
+import { closeSync, openSync } from 'node:fs';
+import { devNull } from 'node:os';
 import { type Context, createContext, Script } from 'node:vm';
+import { systemCodeOf } from '../../shared/errors.ts';
 import { compilePattern } from './filter/pattern.ts';
 
 /** The CPU time of one attempt, and so of the longest part that cannot be resumed. */
@@ -10,6 +13,8 @@ const TOTAL_MS = 50;
 /** Limits the overshoot if a starved process suddenly gets a whole core. */
 const MAX_STRETCH = 2;
 const WARM_UP_NAMES = 250;
+/** The timeout's thread opens five, and file operations on other threads may take some first. */
+const DESCRIPTORS = 10;
 
 let runner: { readonly script: Script; readonly context: Context } | undefined;
 
@@ -20,9 +25,12 @@ let runner: { readonly script: Script; readonly context: Context } | undefined;
  * An interruption skips `catch` and `finally`. `work` must therefore change nothing that is shared, and may keep its
  * progress only in single assignments. Never use this while applying the log, since the result depends on the machine.
  *
+ * During a shortage of file descriptors there is no deadline, because the runtime would abort the process.
+ *
  * @throws the result of `tooSlow` after about 60 ms of CPU time, or what `work` throws
  */
 export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
+  if (!hasDescriptors()) return work();
   runner ??= createRunner();
   const { script, context } = runner;
   const startMs = cpuMs();
@@ -51,6 +59,19 @@ function createRunner(): NonNullable<typeof runner> {
   // Without the repetition, this list would not reach the library.
   compilePattern(`^(${names.join('|')})+$`);
   return { script: new Script('work()'), context: createContext() };
+}
+
+function hasDescriptors(): boolean {
+  const opened: number[] = [];
+  try {
+    while (opened.length < DESCRIPTORS) opened.push(openSync(devNull, 'r'));
+    return true;
+  } catch (error) {
+    // A sandbox without the device has no shortage.
+    return !['EMFILE', 'ENFILE'].includes(systemCodeOf(error) ?? '');
+  } finally {
+    for (const descriptor of opened) closeSync(descriptor);
+  }
 }
 
 function cpuMs(): number {
