@@ -1,6 +1,7 @@
 /** The endpoint handler interfaces, which separate state access from forwarding, blocking and rendering. */
 
 import type { Env, Random } from '../../shared/env.ts';
+import type { Caller } from '../acl/caller.ts';
 import type { LazyList } from '../lib/lazy-list.ts';
 import type { Steps } from '../lib/steps.ts';
 import type { AclView } from '../rpc/access.ts';
@@ -62,6 +63,14 @@ export interface Sampling<Result> {
   draw(whole: Result, random: Random): Result;
 }
 
+/** On whose behalf a write runs. */
+export interface Requester {
+  readonly caller: Caller;
+  readonly token: string;
+  /** See `CallOptions.callerAddress`. Empty if it is unknown. */
+  readonly address: string;
+}
+
 export interface WriteHandler<Args, Result> {
   readonly endpoint: WriteEndpoint<Args, Result>;
   /** Every log command that `command` can return. */
@@ -71,7 +80,7 @@ export interface WriteHandler<Args, Result> {
    *
    * @throws ConsulError if the request is rejected before logging
    */
-  command(args: Args, context: HandlerContext, tables: Tables): Command<Result>;
+  command(args: Args, context: HandlerContext, tables: Tables, requester?: Requester): Command<Result>;
   /**
    * The result when the arguments and the state already decide it, so that nothing need be logged.
    * Runs on the leader, before `command`.

@@ -45,6 +45,7 @@ import { memberOfPeer, serverMember } from '../rpc/server-members.ts';
 import type { Tables } from '../state/tables.ts';
 import type { Command } from './commands/commands.ts';
 import type { Datacenters } from './datacenters.ts';
+import type { Requester } from './handlers.ts';
 import { configEntryHomeOf } from './home-routing.ts';
 import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
@@ -60,14 +61,6 @@ export interface LiveRead {
   readonly isPerDatacenter: boolean;
   /** May return a promise. */
   read(args: never, caller: Caller): unknown;
-}
-
-/** On whose behalf an operation runs. */
-export interface Requester {
-  readonly caller: Caller;
-  readonly token: string;
-  /** See `CallOptions.callerAddress`. Empty if it is unknown. */
-  readonly address: string;
 }
 
 export type Commit = (command: Command) => Promise<unknown>;

@@ -7,6 +7,7 @@ import {
   NS_PER_MS,
   parseDurationNs,
 } from '../../../shared/formats/durations.ts';
+import { TRUSTED } from '../../acl/caller.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { SessionCreateArgs } from '../../rpc/endpoints.ts';
 import {
@@ -34,7 +35,8 @@ import {
 } from '../../state/sessions/sessions.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
-import type { HandlerContext } from '../handlers.ts';
+import type { HandlerContext, Requester } from '../handlers.ts';
+import { resolveReference } from '../virtual-agent/references.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId } from './free-id.ts';
 
@@ -86,11 +88,11 @@ export const sessionHandlers = [
   writeByCommand(
     sessionCreate,
     [sessionCreated, clusterSessionCreated, ownedSessionCreated],
-    (args, context, tables) => {
+    (args, context, tables, requester) => {
       const { Floating, ...given } = args;
       if (Floating !== true && given.Node === '') throw refused('Must provide Node');
       const session = newSession(
-        Floating === true ? withResolvedNode(given, tables) : given,
+        Floating === true ? asMeant(given, context, tables, requester) : given,
         context,
         tables,
       );
@@ -110,17 +112,54 @@ function startSession(change: Change, session: NewSession, owner?: SessionOwner)
   return session.ID;
 }
 
+/** Without gossip, the catalog's `serfHealth` says whether an agent is alive. */
+const NO_GOSSIP = { get: () => undefined };
+
+/** Hosts may share a check ID, so a session through a gateway names the caller's check. @throws ConsulError */
+function asMeant(
+  args: SessionRequest,
+  { env }: HandlerContext,
+  tables: Tables,
+  { address, caller }: Omit<Requester, 'token'> = { address: '', caller: TRUSTED },
+): SessionRequest {
+  const sources = { tables, caller, agents: NO_GOSSIP, selection: {}, nowMs: env.clock.nowMs() };
+  const storedIds = new Map<string, string>();
+  const holders: string[] = [];
+  for (const id of new Set(checkIdsOf(args))) {
+    const meant = resolveReference(sources, { kind: 'check', id }, address);
+    if (meant === undefined) continue;
+    if (meant.kind === 'refused') throw meant.error;
+    storedIds.set(id, meant.id);
+    if (meant.floating === undefined) holders.push(...meant.agents.map(({ node }) => node));
+  }
+  const stored = (id: string) => storedIds.get(id) ?? id;
+  const { Checks, NodeChecks, ServiceChecks } = args;
+  const checks = {
+    ...(Checks && { Checks: Checks.map(stored) }),
+    ...(NodeChecks && { NodeChecks: NodeChecks.map(stored) }),
+    ...(ServiceChecks && {
+      ServiceChecks: ServiceChecks.map((check) => ({ ...check, ID: stored(check.ID) })),
+    }),
+  };
+  return withResolvedNode({ ...args, ...checks }, tables, holders);
+}
+
 /**
  * Picks the node for a session created without one. It is cluster-scoped unless it names an agent's own
  * check; then it belongs to that agent, which alone knows the check's status.
+ *
+ * @param holders the agents whose own checks the caller means
  */
-function withResolvedNode(args: SessionRequest, tables: Tables): SessionRequest {
+function withResolvedNode(args: SessionRequest, tables: Tables, holders: readonly string[]): SessionRequest {
   const wanted = checkIdsOf(args).map(nameKey);
   const named = wanted.filter((id) => id !== SERF_HEALTH);
-  if (!named.every((id) => tables.floatingByCheck.get(id))) {
+  if (holders.length > 0 || !named.every((id) => tables.floatingByCheck.get(id))) {
     const has = (nodeKey: string, id: string) => tables.checks.get(compoundKey(nodeKey, id)) !== undefined;
-    const ownerNode = tables.nodes.values().find(({ key }) => named.every((id) => has(key, id)));
-    if (ownerNode !== undefined) return { ...args, Node: ownerNode.node.Node };
+    const hasAll = (nodeKey: string) => named.every((id) => has(nodeKey, id));
+    const Node =
+      holders.find((name) => hasAll(nameKey(name))) ??
+      tables.nodes.values().find(({ key }) => hasAll(key))?.node.Node;
+    if (Node !== undefined) return { ...args, Node };
   }
   // Drop `serfHealth`: the health of an arbitrary agent says nothing about the client's machine.
   const withoutSerfHealth = (ids: readonly string[]) => ids.filter((id) => nameKey(id) !== SERF_HEALTH);

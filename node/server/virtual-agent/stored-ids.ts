@@ -8,8 +8,10 @@ import { sidecarIdOf } from '../../definitions/sidecar.ts';
 import type { InstanceChange } from '../../rpc/virtual-agent-messages.ts';
 import type { Origin } from '../../state/records.ts';
 import type { Decision } from './command.ts';
+import type { Sources } from './copies.ts';
 import { predecessorsAfter, shares, storedCheckId } from './identity.ts';
 import { type Copy, inState, type Question } from './question.ts';
+import { resolveReference } from './references.ts';
 import type { Meant } from './resolve.ts';
 
 interface Stored {
@@ -20,7 +22,12 @@ interface Stored {
   readonly sharing: Required<Pick<Decision, 'retired' | 'shared'>> & { readonly warnings: readonly string[] };
 }
 
-export function withStoredIds(change: InstanceChange, question: Question, meant: Meant): Stored {
+export function withStoredIds(
+  sources: Sources,
+  change: InstanceChange,
+  question: Question,
+  meant: Meant,
+): Stored {
   const { floating, id, namesakes, retired } = meant;
   const shared: { serviceId: string; item: string }[] = [];
   const share = (
@@ -38,10 +45,11 @@ export function withStoredIds(change: InstanceChange, question: Question, meant:
   };
   const suffix = id.startsWith(`${question.id}@`) ? id.slice(question.id.length + 1) : undefined;
   const stored = <Check extends CheckDefinition>(
-    check: Check,
+    given: Check,
     requested: string | undefined,
     serviceId = id,
   ): Check => {
+    const check = withStoredAlias(sources, given, question, meant);
     const claim = question.claims?.find((each) => each.id === requested);
     if (claim === undefined) return check;
     // A restored definition has its stored IDs, so only their present holders are in its way.
@@ -78,7 +86,7 @@ export function withStoredIds(change: InstanceChange, question: Question, meant:
     definition = { ...rest, ID: id, Checks };
   }
   const sidecar = definition.Connect?.SidecarService;
-  if (sidecar && checksOf(sidecar).some(({ CheckID }) => CheckID)) {
+  if (sidecar && checksOf(sidecar).some(({ AliasService, CheckID }) => CheckID || AliasService)) {
     const { Check: _, ...rest } = sidecar;
     const own = checksOf(sidecar).map((check) => stored(check, check.CheckID, sidecarIdOf(id)));
     definition = {
@@ -111,4 +119,22 @@ export function withStoredIds(change: InstanceChange, question: Question, meant:
   ];
   const storedId = suffix === undefined ? undefined : id;
   return { change: { ...change, definition }, storedId, origin, sharing: { ...sharing, warnings } };
+}
+
+/** A local alias means the target on its instance's host, or else the caller's. */
+function withStoredAlias<Check extends CheckDefinition>(
+  sources: Sources,
+  check: Check,
+  question: Question,
+  { floating, id }: Meant,
+): Check {
+  const { AliasNode, AliasService } = check;
+  if (!AliasService || AliasNode || question.isExact) return check;
+  const targetAt = (address: string) => {
+    const target = resolveReference(sources, { kind: 'service', id: AliasService }, address);
+    return target?.kind === 'meant' ? target.id : undefined;
+  };
+  const host = question.registration?.Address ?? floating?.address ?? '';
+  const stored = AliasService === question.id ? id : (targetAt(host) ?? targetAt(question.caller));
+  return stored === undefined || stored === AliasService ? check : { ...check, AliasService: stored };
 }

@@ -15,9 +15,10 @@ import type { Tables } from '../../state/tables.ts';
 import { formerOrigin } from '../../state/undo/capture.ts';
 import { isRefused, resultOf } from '../commands/commands.ts';
 import { withoutOtherTokens } from '../floating-hosts.ts';
+import type { Requester } from '../handlers.ts';
 import { hasTtl } from '../leader/floating/check-tasks.ts';
 import type { FloatingCoordinator } from '../leader/floating/coordinator.ts';
-import type { Commit, Requester, ServerOperation } from '../local-endpoints.ts';
+import type { Commit, ServerOperation } from '../local-endpoints.ts';
 import { type Applied, type Decision, decided, type FloatingWrite } from './command.ts';
 import type { ConflictLog } from './conflict-log.ts';
 import { copiesFor, type Sources } from './copies.ts';
@@ -151,7 +152,7 @@ function decide(
   if (floating !== undefined && learnsOnlyByRequest(parts, request, floating))
     return { drops: [], outcome: { direction: directionOf(tables, question, resolution), warnings: [] } };
 
-  const { change: stored, sharing, storedId, origin } = withStoredIds(change, question, resolution);
+  const { change: stored, sharing, storedId, origin } = withStoredIds(sources, change, question, resolution);
   let prepared: Prepared;
   if (stored.kind === 'register') {
     // An undo gives the instance back to its host.

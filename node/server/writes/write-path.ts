@@ -218,10 +218,10 @@ export class WritePath {
         checkApplied(store, keyed, applied),
       );
     };
+    const requester = { caller: caller ?? TRUSTED, token: token ?? '', address: callerAddress ?? '' };
     // The endpoint's name fixes the type of its arguments.
     const operation = this.#options.operations.get(name);
     if (operation !== undefined) {
-      const requester = { caller: caller ?? TRUSTED, token: token ?? '', address: callerAddress ?? '' };
       const [running, time] = [
         operation.run(args as never, caller?.accessor, commit, requester),
         metrics.write(name),
@@ -232,7 +232,7 @@ export class WritePath {
     if (handler === undefined) throw unknownEndpoint(name);
     const settled = handler.settled?.(args as never, context, store.tables);
     if (settled !== undefined) return settled;
-    const result = resultOf(await commit(handler.command(args as never, context, store.tables)));
+    const result = resultOf(await commit(handler.command(args as never, context, store.tables, requester)));
     metrics.write(name)?.add(env.clock.monotonicMs() - startMs);
     this.#options.onApplied(name, args, result);
     return shown(result);

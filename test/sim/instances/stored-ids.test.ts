@@ -1,0 +1,131 @@
+/** What refers to an instance by a shared ID, and what happens to stored IDs when instances move. */
+
+import { expect, test } from 'vitest';
+import { SecuredCluster } from '../secured/cluster.ts';
+import { createTeams } from '../secured/teams.ts';
+
+const [A, B, C, D, OPERATOR] = ['192.0.2.1', '192.0.2.2', '192.0.2.3', '192.0.2.4', '198.51.100.9'];
+const Check = { TTL: '1h', Status: 'passing' };
+
+function run(work) {
+  return SecuredCluster.run(
+    async (cluster) => {
+      const teams = await createTeams(cluster);
+      const from = (caller, path, { method = 'PUT', ...call } = {}) =>
+        cluster.call(method, path, {
+          token: teams.a.SecretID,
+          headers: ['X-Forwarded-For', caller],
+          ...call,
+        });
+      const ok = async (caller, path, call) => {
+        const { status, text } = await from(caller, path, call);
+        expect(status, text).toBe(200);
+        return text && JSON.parse(text);
+      };
+      const register = (Address, fields = {}, { caller = Address, ...call } = {}) =>
+        ok(caller, 'agent/service/register', {
+          body: { Name: 'a-web', Address, Port: 80, Check, ...fields },
+          ...call,
+        });
+      const instances = async (query = '', name = 'a-web') =>
+        Object.fromEntries(
+          (await cluster.ok('GET', `health/service/${name}${query}`)).map(({ Service }) => [
+            Service.ID,
+            Service.Address,
+          ]),
+        );
+      const tokenWith = async (Rules) => {
+        const { ID } = await cluster.ok('PUT', 'acl/policy', { body: { Name: `p${Rules.length}`, Rules } });
+        return (await cluster.ok('PUT', 'acl/token', { body: { Policies: [{ ID }] } })).SecretID;
+      };
+      await work({ cluster, from, instances, ok, register, teams, tokenWith });
+    },
+    undefined,
+    { gatewaySettings: { GATEWAY_TRUSTED_PROXIES: '10.0.0.0/8' } },
+  );
+}
+
+const SESSIONS = 'session_prefix "" { policy = "write" }';
+const writing = (prefix) => `${SESSIONS} service_prefix "${prefix}" { policy = "write" }`;
+const onCheck = (ID) => ({ ServiceChecks: [{ ID }] });
+
+test.each([
+  ['ServiceChecks', onCheck('service:a-web'), writing('a-')],
+  ['Checks', { Checks: ['service:a-web'] }, writing('a-')],
+  ['NodeChecks', { NodeChecks: ['service:a-web'] }, SESSIONS],
+])("a session's %s mean the caller's instance", (_, body, rules) =>
+  run(async ({ cluster, ok, register, tokenWith }) => {
+    const token = await tokenWith(rules);
+    for (const address of [A, B]) await register(address);
+    const ofA = await ok(A, 'session/create', { body, token });
+    await ok(B, 'session/create', { body, token });
+    await ok(B, 'agent/check/fail/service:a-web');
+    await cluster.sleep(2000);
+    expect(await cluster.ok('GET', 'session/list')).toMatchObject([ofA]);
+  }),
+);
+
+test("another caller's session names a stored ID, unless only another team shares the ID", () =>
+  run(async ({ cluster, from, ok, register, teams, tokenWith }) => {
+    const token = await tokenWith(writing('a-'));
+    const checkOf = async (id) => {
+      const { ID } = await ok(OPERATOR, 'session/create', { body: onCheck(id), token });
+      return (await cluster.ok('GET', `session/info/${ID}`))[0].ServiceChecks[0].ID;
+    };
+    await register(A);
+    await register(
+      C,
+      { Name: 'b-web', Check: { ...Check, CheckID: 'service:a-web' } },
+      { token: teams.b.SecretID },
+    );
+    expect(await checkOf('service:a-web')).toBe('service:a-web');
+    await register(B);
+    expect(await from(OPERATOR, 'session/create', { body: onCheck('service:a-web'), token })).toMatchObject({
+      status: 404,
+      text: expect.stringContaining(`"service:a-web@${A}", "service:a-web@${B}"`),
+    });
+    expect(await checkOf(`service:a-web@${A}`)).toBe('service:a-web');
+    expect(await checkOf(`service:a-web@${B}`)).toBe(`service:a-web@${B}`);
+  }));
+
+test("a session belongs to the agent that has the caller's own check", () =>
+  run(async ({ cluster, ok, register, tokenWith }) => {
+    const token = await tokenWith(writing('a-'));
+    await register(A, {}, { via: 'client1' });
+    await register(B, {}, { via: 'client2' });
+    await cluster.sleep(2000);
+    const { ID } = await ok(B, 'session/create', { body: onCheck('service:a-web'), token });
+    expect(await cluster.ok('GET', `session/info/${ID}`)).toMatchObject([{ Node: 'client2' }]);
+    await ok(OPERATOR, 'session/create', { body: onCheck('service:a-web'), token });
+  }));
+
+test.each([
+  ['its host', undefined],
+  ['a script', OPERATOR],
+])("an alias check that %s registers mirrors that host's instance", (_, script) =>
+  run(async ({ cluster, instances, ok, register }) => {
+    const alias = { AliasService: 'a-web' };
+    for (const address of [A, B]) {
+      const caller = script ?? address;
+      await register(address, {}, { caller });
+      await register(address, { Name: 'a-front', Check: alias }, { caller });
+      await register(address, { Name: 'a-late', ID: `late-${address}`, Check: undefined }, { caller });
+      await ok(caller, 'agent/check/register', {
+        body: { Name: `alias-${address}`, ServiceID: `late-${address}`, ...alias },
+      });
+    }
+    await ok(A, 'agent/check/fail/service:a-web');
+    await cluster.sleep(10_000);
+    for (const name of ['a-front', 'a-late'])
+      expect(Object.values(await instances('?passing', name)), name).toEqual([B]);
+  }),
+);
+
+test("a sidecar's alias check mirrors the instance that it is registered with", () =>
+  run(async ({ cluster, instances, ok, register }) => {
+    const Connect = { SidecarService: { Check: { AliasService: 'a-web' } } };
+    for (const address of [A, B]) await register(address, { Connect });
+    await ok(A, 'agent/check/fail/service:a-web');
+    await cluster.sleep(10_000);
+    expect(Object.values(await instances('?passing', 'a-web-sidecar-proxy'))).toEqual([B]);
+  }));
