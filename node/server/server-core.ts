@@ -270,7 +270,7 @@ export class ServerCore {
         if (identity !== undefined) options.cluster?.applied(identity);
       }),
       store.watches.watch([topic.heartbeatRoutes], () => {
-        this.#sharedCheckIndex = tableIndex(store.tables, 'checks');
+        this.#sharedCheckIndex = tableIndex(store.tables, 'checks', 'services');
       }),
       raft.subscribe((event) => this.#onRaft(event)),
       lan.subscribe((event) => this.#departed.onGossip(event)),

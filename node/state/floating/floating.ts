@@ -96,11 +96,11 @@ export function placeFloating(
     ...(viaLeader?.origin && { origin: internDeep({ ...viaLeader.origin, index }) }),
   };
   const record = withImpliedAddress(tables, wanted, before);
-  // A predecessor's heartbeats must no longer go straight to the agent.
-  if (viaLeader?.origin?.predecessors && before?.parts[0]?.service.Address !== parts[0]?.service.Address)
-    change.watches.touch(topic.heartbeatRoutes);
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
+  // A predecessor's heartbeats must no longer go straight to the agent. The watcher reads the index that `place` has raised.
+  if (viaLeader?.origin?.predecessors && before?.parts[0]?.service.Address !== parts[0]?.service.Address)
+    change.watches.touch(topic.heartbeatRoutes);
   if (isOrphanOffer(registration) && clusterLevel(tables) >= 7) setSuccessor(tables, true);
   if (registration.reclaimedFrom) noteReclaim(tables, registration.reclaimedFrom);
   setImported(tables, id, false);

@@ -129,3 +129,22 @@ test("a sidecar's alias check mirrors the instance that it is registered with", 
     await cluster.sleep(10_000);
     expect(Object.values(await instances('?passing', 'a-web-sidecar-proxy'))).toEqual([B]);
   }));
+
+test.each([
+  ['another replacement', (register) => register(C, { ID: 'web-1' })],
+  ["a second host's registration", (register) => register(C)],
+])("a predecessor's heartbeats stop counting at once after %s", (_, earlier) =>
+  run(async ({ cluster, instances, ok, register }) => {
+    await register(A);
+    await register(A, { ID: 'web-1' });
+    await register(B, { ID: 'web-2' });
+    await earlier(register);
+    await cluster.sleep(5000);
+    await ok(B, 'agent/check/pass/service:web-2');
+    await register(D, { ID: 'web-2' });
+    await cluster.sleep(5000);
+    await ok(B, 'agent/check/fail/service:web-2');
+    await cluster.sleep(2000);
+    expect(await instances('?passing')).toMatchObject({ 'web-2': D });
+  }),
+);
