@@ -433,6 +433,7 @@ export class ServerCore {
       raft,
       state: this.#localState(),
       tables: () => this.#store.tables,
+      stateWatches: this.#store.watches,
       read: this.#read,
       agentTokens: this.#tokens,
       saveSnapshot: () => this.snapshots.saveOwn(),

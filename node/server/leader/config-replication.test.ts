@@ -1,9 +1,10 @@
 /** Entries that a secondary datacenter stored before they were replicated. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { eventually } from '../../../shared/testing/eventually.ts';
+import { turns } from '../../../shared/testing/eventually.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { configEntryApply, configEntryList } from '../../rpc/endpoints.ts';
+import { topic } from '../../state/topics.ts';
 import { configEntryHomeOf } from '../home-routing.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
@@ -28,17 +29,22 @@ function replicate(primary, secondary) {
     acl: DEFAULT_CONFIG.acl,
     tables: () => secondary.store.tables,
     propose: async (command) => secondary.apply(command),
-    read: async (endpoint, args) => {
+    stateWatches: secondary.store.watches,
+    read: async (endpoint, args, { minIndex }) => {
+      if (primary.read(endpoint, args).index <= minIndex)
+        await new Promise((resolve) => primary.store.watches.watch([topic.configEntries], resolve));
       const { index, value } = primary.read(endpoint, args);
       return { meta: { index }, value };
     },
   });
   onTestFinished(stop);
-  return (expected) =>
-    eventually(() => {
+  return async (expected) => {
+    for (let second = 0; second < 5; second++) {
       secondary.env.clock.advance(1000);
-      return content(secondary) === expected;
-    }, expected);
+      await turns(2);
+    }
+    expect(content(secondary)).toBe(expected);
+  };
 }
 
 test("own entries are kept and written locally, until they equal the primary's or are deleted", async () => {
@@ -62,7 +68,21 @@ test("own entries are kept and written locally, until they equal the primary's o
       'dc1',
     ]);
 
-  remove(primary, 'equal');
   remove(secondary, 'differs');
+  await reaches('differs=http equal=tcp new=http only=tcp');
+  remove(primary, 'equal');
   await reaches('differs=http new=http only=tcp');
+});
+
+test('copies that a snapshot has restored are updated without a change in the primary', async () => {
+  const [primary, secondary] = [new Harness(1), new Harness(2)];
+  put(primary, 'web', 'tcp');
+  secondary.raiseLevel();
+  const reaches = replicate(primary, secondary);
+  await reaches('web=tcp');
+  const snapshot = await secondary.snapshot();
+  put(primary, 'web', 'http');
+  await reaches('web=http');
+  await secondary.store.restore(streamOf(snapshot));
+  await reaches('web=http');
 });

@@ -1,11 +1,13 @@
 /** Replicates config entries, and with them intentions, from the primary datacenter. Runs on a secondary's leader. */
 
+import type { Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ConfigEntry } from '../../../shared/model/config-entry.ts';
 import { follow } from '../../lib/follow.ts';
 import { configEntryReplicated } from '../../rpc/endpoints.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import { replicaChanges } from '../../state/config-replicas.ts';
+import { topic } from '../../state/topics.ts';
 import { replicaDeleted, replicaSet } from '../endpoints/config-entry.ts';
 import type { LeaderContext } from './leader-context.ts';
 
@@ -15,7 +17,7 @@ const GATHER_MS = 1000;
 
 /** @returns a function that stops it */
 export function replicateConfigEntries(context: LeaderContext): () => void {
-  const { acl, agentTokens, env, log, primaryDatacenter, read } = context;
+  const { acl, agentTokens, env, log, primaryDatacenter, read, stateWatches } = context;
   let run = new AbortController();
   const restart = () => {
     run.abort();
@@ -39,9 +41,17 @@ export function replicateConfigEntries(context: LeaderContext): () => void {
     });
   };
   const unsubscribe = agentTokens.subscribe(restart);
+  // The primary's index does not show that an own entry was deleted here, or a snapshot restored.
+  let pending: Timer | undefined;
+  const unwatch = stateWatches.watch([topic.configEntries], () => {
+    pending?.cancel();
+    pending = env.clock.setTimer(GATHER_MS, restart);
+  });
   restart();
   return () => {
     unsubscribe();
+    unwatch();
+    pending?.cancel();
     run.abort();
   };
 }

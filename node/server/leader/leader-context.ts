@@ -8,6 +8,7 @@ import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
 import type { SavedSnapshot } from '../../rpc/snapshots.ts';
 import type { Tables } from '../../state/tables.ts';
+import type { WatchRegistry } from '../../state/watch-registry.ts';
 import type { ClockGuard } from '../clock-guard.ts';
 import type { Command } from '../commands/commands.ts';
 import type { DoubtfulTokens } from '../doubtful-tokens.ts';
@@ -25,6 +26,7 @@ export interface LeaderContext extends Omit<ServerOptions, 'raftTiming' | 'onFat
   readonly state: LocalState;
   /** The replicated state as it is now. */
   readonly tables: () => Tables;
+  readonly stateWatches: Pick<WatchRegistry, 'watch'>;
   /** The regular read path, which can reach other datacenters. */
   readonly read: Backend['read'];
   readonly agentTokens: AgentTokens;

@@ -8,6 +8,7 @@ import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { Metrics } from '../../lib/metrics.ts';
 import { serverMember } from '../../rpc/server-members.ts';
 import { Tables } from '../../state/tables.ts';
+import { WatchRegistry } from '../../state/watch-registry.ts';
 import { ClockGuard } from '../clock-guard.ts';
 import { DoubtfulTokens } from '../doubtful-tokens.ts';
 import type { LeaderContext } from '../leader/leader-context.ts';
@@ -33,6 +34,7 @@ export function fakeLeaderContext(parts: Partial<LeaderContext> = {}): LeaderCon
     wan: undefined,
     state: { read: () => [] as never, write: async () => true as never },
     tables: () => EMPTY,
+    stateWatches: new WatchRegistry(),
     read: () => Promise.reject(new Error('not used')),
     agentTokens: new AgentTokens(DEFAULT_CONFIG.acl.tokens),
     saveSnapshot: () => Promise.reject(new Error('not used')),
