@@ -21,9 +21,10 @@ import { departuresOf } from '../../state/catalog/absent-items.ts';
 import { CRITICAL, SERF_HEALTH } from '../../state/catalog/checks.ts';
 import { isLeftBehind, placedHere } from '../../state/catalog/floating-records.ts';
 import { compoundKey, keysFrom, keysUnder, nameKey } from '../../state/collections/byte-text.ts';
+import type { FloatingRecord } from '../../state/records.ts';
 import type { Tables } from '../../state/tables.ts';
 import type { Agents } from './agents.ts';
-import { derivedId, shares } from './identity.ts';
+import { derivedId, NUMBER_MARK, shares } from './identity.ts';
 import { Conflict, type Copy, type Question } from './question.ts';
 
 export interface Sources {
@@ -128,14 +129,21 @@ function derivedCopies(tables: Tables, subject: Subject, { caller, suffixes }: L
       .flatMap((stored) => floatingCopy(tables, { id: stored, kind }))
       .filter((copy) => shares(copy, subject));
   const ids = new Set(suffixes.map((suffix) => derivedId(id, suffix)));
-  if (action === 'heartbeat' && sharing(ids).length > 0) return sharing(ids);
-  let others = 0;
-  indexOf(tables, kind).scan(derived, ({ origin, parts }) => {
-    if ((caller === undefined || origin?.caller !== caller) && ++others > MAX_OTHERS)
-      return action !== 'register';
+  const add = ({ parts }: FloatingRecord) => {
     for (const { checks, service } of parts)
       for (const stored of kind === 'service' ? [service.ID] : checks.map(({ check }) => check.CheckID))
         if (stored.startsWith(prefix)) ids.add(stored);
+  };
+  for (const likely of [...ids])
+    indexOf(tables, kind)
+      .values(keysFrom(nameKey(likely + NUMBER_MARK)))
+      .forEach(add);
+  if (action === 'heartbeat' && sharing(ids).length > 0) return sharing(ids);
+  let others = 0;
+  indexOf(tables, kind).scan(derived, (record) => {
+    if ((caller === undefined || record.origin?.caller !== caller) && ++others > MAX_OTHERS)
+      return action !== 'register';
+    add(record);
     return true;
   });
   return sharing(ids);

@@ -43,6 +43,9 @@ const SHUTDOWN_MS = 10 * 60_000;
 const MAX_PREDECESSORS = 8;
 const PRESENT = ['floating', 'live', 'unreachable', 'dead'] as const;
 
+/** Precedes the number in a derived ID. No address contains it, and URLs need not escape it. */
+export const NUMBER_MARK = '~';
+
 export function derivedId(id: string, suffix: string): string {
   return `${id}@${machineAt(suffix) ?? suffix}`;
 }
@@ -143,8 +146,23 @@ function registered(
     replaceable.every((copy) => copy.id === id && (copy === first || isSameInstance(copy, first ?? copy)));
   if (isOnlyOne && untouchable.every((copy) => copy.state === 'left' && isHere(copy)))
     return { id, copies: plain, isChosen: present.length > 0 };
-  const retired = inState(replaceable, 'floating');
-  return { id: derivedId(id, Address), copies: [], retired, namesakes: others(retired) };
+  const replaced = inState(replaceable, 'floating');
+  const namesakes = others(replaced);
+  const stored = freeId(derivedId(id, Address), [...namesakes, ...untouchable]);
+  return {
+    id: stored,
+    copies: replaced.filter((copy) => copy.id === stored),
+    retired: replaced.filter((copy) => copy.id !== stored),
+    namesakes,
+  };
+}
+
+/** An instance keeps its derived ID when an edit changes its address, so the next one at that address gets a number. */
+function freeId(derived: string, staying: readonly Copy[]): string {
+  const taken = new Set(staying.map(({ id }) => id.toLowerCase()));
+  let id = derived;
+  for (let number = 2; taken.has(id.toLowerCase()); number++) id = `${derived}${NUMBER_MARK}${number}`;
+  return id;
 }
 
 /** The name and the port. Spring has the configured port there, which may be 0 or missing. */

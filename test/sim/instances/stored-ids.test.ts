@@ -148,3 +148,33 @@ test.each([
     expect(await instances('?passing')).toMatchObject({ 'web-2': D });
   }),
 );
+
+test.each([0, 20])('an instance that has moved keeps its derived ID, beside %i other hosts', (count) =>
+  run(async ({ cluster, instances, ok, register }) => {
+    await register(A);
+    for (let i = 0; i < count; i++) await register(`192.0.1.${i + 1}`);
+    await register(B);
+    await ok(OPERATOR, `agent/service/a-web@${B}`, { method: 'PATCH', body: { Address: C } });
+    const before = await instances();
+    for (const _ of [1, 2]) await register(B);
+    expect(await instances()).toEqual({ ...before, [`a-web@${B}~2`]: B });
+    await ok(B, 'agent/check/fail/service:a-web');
+    await cluster.sleep(2000);
+    expect(await instances('?passing')).toEqual(before);
+
+    await ok(OPERATOR, `agent/service/deregister/a-web@${B}`);
+    await register(B);
+    expect(Object.keys(await instances())).toHaveLength(count + 2);
+    await ok(B, 'agent/service/deregister/a-web');
+    expect(Object.values(await instances())).not.toContain(B);
+  }),
+);
+
+test('one without a check is replaced under its derived ID', () =>
+  run(async ({ instances, ok, register }) => {
+    await register(A);
+    await register(B, { Check: undefined });
+    await ok(OPERATOR, `agent/service/a-web@${B}`, { method: 'PATCH', body: { Address: C } });
+    await register(B);
+    expect(await instances()).toEqual({ 'a-web': A, [`a-web@${B}`]: B });
+  }));
