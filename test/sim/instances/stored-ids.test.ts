@@ -178,3 +178,33 @@ test('one without a check is replaced under its derived ID', () =>
     await register(B);
     expect(await instances()).toEqual({ 'a-web': A, [`a-web@${B}`]: B });
   }));
+
+test.each([
+  ['deregisters it', ({ ok }) => ok(D, 'agent/service/deregister/a-web-80')],
+  ['registers it again unchanged', ({ register }) => register(A, { ID: 'a-web-80' }, { caller: D })],
+])('a script can move an instance that 0.11.0 has stored without a caller, if it first %s', (_, step) =>
+  run(async (world) => {
+    const { cluster, instances, ok, register } = world;
+    const byScript = (address, call) => register(address, { ID: 'a-web-80' }, { caller: D, ...call });
+    await byScript(A, {
+      via: 'client1',
+      headers: ['X-Proconsul-Floating', '1', 'X-Proconsul-Unique-Checks', '1'],
+    });
+    await cluster.sleep(2000);
+    await step(world);
+    for (const address of [B, C]) {
+      await byScript(address);
+      expect(await instances()).toEqual({ 'a-web-80': address });
+    }
+    await ok(D, 'agent/service/deregister/a-web-80');
+    expect(await instances()).toEqual({});
+  }),
+);
+
+test('a second host does not replace an instance that 0.11.0 has stored without a caller', () =>
+  run(async ({ instances, register }) => {
+    const headers = ['X-Proconsul-Floating', '1', 'X-Proconsul-Unique-Checks', '1'];
+    await register(A, { ID: 'a-web-80' }, { via: 'client1', headers });
+    await register(B, { ID: 'a-web-80' });
+    expect(await instances()).toEqual({ 'a-web-80': A, [`a-web-80@${B}`]: B });
+  }));
