@@ -39,6 +39,7 @@ const REQUEST_ONLY = [
   'x-proconsul-floating',
   'x-proconsul-virtual',
   'x-proconsul-generation',
+  'x-proconsul-search',
   'x-proconsul-cluster',
   'x-proconsul-relay',
   'x-proconsul-gateway',

@@ -58,6 +58,9 @@ export type Placed = Static<typeof Placed>;
 /** In a heartbeat: the generation of the placement that the agent should apply first, or 0. */
 export const GENERATION_HEADER = 'x-proconsul-generation';
 
+/** Marks a request that no server has directed to this agent, so that the ID may be another host's here. */
+export const SEARCH_HEADER = 'x-proconsul-search';
+
 /** In the response to a heartbeat: the gateway should pass it to the leader too. */
 export const ISOLATED_HEADER = 'x-proconsul-isolated';
 export const NEW_OUTPUT_HEADER = 'x-proconsul-new-output';

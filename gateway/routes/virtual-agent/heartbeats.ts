@@ -25,7 +25,7 @@ import { outcomeOf, truthfully, withEffects } from './outcome.ts';
 import { deliverFloating } from './relay.ts';
 import { retrying } from './retry.ts';
 import { directionIn, nodeNamed, poolView, type ToLeader } from './to-leader.ts';
-import { type Subject, undetermined, unlessOrphaned, withoutServers } from './unresolved.ts';
+import { asSearch, type Subject, undetermined, unlessOrphaned, withoutServers } from './unresolved.ts';
 
 /** Where one caller's heartbeats for one ID go. */
 interface Route {
@@ -215,7 +215,10 @@ export class Heartbeats {
     }
     if (node === undefined || !canOwn(node, this.#nowMs())) return undefined;
     try {
-      return await this.#context.sendTo(node, { ...request, headers });
+      return await this.#context.sendTo(node, {
+        ...request,
+        headers: route.namedMs === NEVER ? asSearch(headers) : headers,
+      });
     } catch (error) {
       if (error instanceof ConsulError && error.applied === 'no' && error.code !== 'rate-limited')
         return undefined;

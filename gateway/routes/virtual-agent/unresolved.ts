@@ -2,9 +2,9 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
-import { subjectOf, undeterminedText } from '../../../shared/http/virtual-agent.ts';
+import { SEARCH_HEADER, subjectOf, undeterminedText } from '../../../shared/http/virtual-agent.ts';
 import { machineAt } from '../../../shared/instances/machine-checks.ts';
-import { callerOf } from '../../http/headers.ts';
+import { callerOf, derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
@@ -27,6 +27,9 @@ interface Found {
 
 /** Bounds the time, and a Worker's subrequests. */
 const MAX_TRIED = 16;
+
+/** An agent then denies having an instance that may be another host's. */
+export const asSearch = derivedHeaders((headers) => [...headers, SEARCH_HEADER, '1']);
 
 /**
  * For heartbeats and reads, which change nothing for good.
@@ -105,7 +108,7 @@ async function tryEach(
     try {
       const response = await context.sendTo(
         node,
-        request,
+        { ...request, headers: asSearch(request.headers) },
         request.kind.blocking ? undefined : LOCAL_TIMEOUT_MS,
       );
       if (response.status === 403) denial ??= { response };

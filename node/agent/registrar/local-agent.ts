@@ -111,6 +111,10 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
 
   return {
     ...registrar,
+    sharingInstance(serviceId) {
+      const placement = state.service(serviceId)?.floating;
+      return placement?.sharesId ? state.services().get(placement.id) : undefined;
+    },
     ...createHeartbeats(registry, health, options),
     reportGateway,
     async start(definitions) {

@@ -24,6 +24,7 @@ import {
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
+import { refuseOtherHosts } from './searches.ts';
 import { isVirtual, locate, replyOf, writeAtLeader, writeFloating } from './virtual-agent.ts';
 import { allChecks } from './virtual-agent-reads.ts';
 
@@ -69,6 +70,7 @@ async function register(request: HttpRequest): Promise<Reply> {
   const caller = await permitWrite(request, 'agentCheckRegister', () =>
     serviceId === '' ? [''] : namesOf(request, serviceId),
   );
+  refuseOtherHosts(request, 'service', serviceId);
   if (agent.isFloating(serviceId))
     return writeFloating(request, { kind: 'add-check', check }, (previous) =>
       previous.addCheck(request, caller, check),
@@ -79,6 +81,7 @@ async function register(request: HttpRequest): Promise<Reply> {
 async function deregister(request: HttpRequest): Promise<Reply> {
   if (isVirtual(request)) return writeAtLeader(request, { kind: 'remove-check', id: request.rest });
   const caller = await permitWrite(request, 'agentCheckDeregister', () => ownersOf(request, request.rest));
+  refuseOtherHosts(request, 'check', request.rest);
   const serviceId = agentOf(request).checks().get(request.rest)?.ServiceID ?? '';
   if (isHiddenFromGateway(request, serviceId)) throw unknownNomadId('check', request.rest);
   return done(agentOf(request).deregisterCheck(caller, request.rest));
@@ -111,6 +114,7 @@ async function report(
     return done(agent.relayTtl(await agentCaller(request), id, status, output, unreachable, source));
   await awaitPlacement(request, 'check', id);
   const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, id));
+  refuseOtherHosts(request, 'check', id);
   const before = agent.checks().get(id);
   await agent.updateTtl(caller, id, status, output, source);
   if (agent.isIsolated(id)) return ISOLATED;

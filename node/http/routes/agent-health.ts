@@ -8,6 +8,7 @@ import { permit } from '../authorize.ts';
 import { headerText, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { agentOf, withoutNamespaces } from './parts.ts';
+import { refuseOtherHosts } from './searches.ts';
 import { isVirtual } from './virtual-agent.ts';
 import { allInstances, readInstance, withRecentOutputs } from './virtual-agent-reads.ts';
 
@@ -50,6 +51,7 @@ async function byId(request: HttpRequest): Promise<Reply> {
   const service = agentOf(request).services().get(id);
   if (service === undefined) return notFound();
   await permit(request, 'agentHealthById', service.Service);
+  refuseOtherHosts(request, 'service', id);
   const [instance] = ownInstances(request, [service]);
   return instance === undefined ? notFound() : show(instance);
 }

@@ -36,6 +36,7 @@ import {
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
+import { refuseOtherHosts } from './searches.ts';
 import { isVirtual, locate, replyOf, writeAtLeader, writeFloating } from './virtual-agent.ts';
 import { allServices, ownersOfDefinitions, readInstance } from './virtual-agent-reads.ts';
 
@@ -98,6 +99,7 @@ export async function getService(request: HttpRequest, id = request.rest): Promi
     });
   const permitted = () => permit(request, 'agentService', localService(request, id).Service);
   await permitted();
+  refuseOtherHosts(request, 'service', id);
   if (known !== '' && contentHash(localService(request, id)) === known)
     await changedFrom(request, id, known, waitMs).then(permitted);
   return serviceReply(request, localService(request, id));
@@ -203,6 +205,7 @@ async function patch(request: HttpRequest): Promise<Reply> {
   const update = { id, patch: given, addTags, removeTags, movesChecks: true };
   if (isVirtual(request)) return writeAtLeader(request, { kind: 'patch', update });
   const caller = await permitWrite(request, 'agentServicePatch', () => namesOf(request, id));
+  refuseOtherHosts(request, 'service', id);
   if (agent.isFloating(id) || !agent.services().has(id)) {
     const reply = await writeFloating(request, { kind: 'patch', update }, (previous) =>
       previous.patch(caller, update),
@@ -257,6 +260,7 @@ async function remove(request: HttpRequest, id: string): Promise<Reply> {
     return writeAtLeader(request, { kind: 'deregister', id, ...(cas !== undefined && { cas }) });
   }
   const caller = await permitWrite(request, 'agentServiceDeregister', () => namesOf(request, id));
+  refuseOtherHosts(request, 'service', id);
   if (isHiddenFromGateway(request, id)) throw unknownNomadId('service', id);
   return done(
     agentOf(request).deregisterService(caller, id, {
@@ -295,6 +299,7 @@ async function maintenance(request: HttpRequest): Promise<Reply> {
       ...(forMs && { forMs }),
     });
   const caller = await permitWrite(request, 'agentServiceMaintenance', () => namesOf(request, request.rest));
+  refuseOtherHosts(request, 'service', request.rest);
   const isFloating = isFloatingRequest(request);
   return emptyReply(
     await agentOf(request).setServiceMaintenance(caller, request.rest, enable, reason, isFloating, forMs),
@@ -312,6 +317,7 @@ async function recheck(request: HttpRequest): Promise<Reply> {
     return done(agentOf(request).relayRecheck(await agentCaller(request), id, hold));
   await awaitPlacement(request, 'service', id);
   await permitWrite(request, 'agentServiceRecheck', () => namesOf(request, id));
+  refuseOtherHosts(request, 'service', id);
   agentOf(request).recheck(id, hold);
   return EMPTY_OK;
 }

@@ -201,6 +201,10 @@ export class FakeAgent implements AgentApi {
     return undefined;
   }
 
+  sharingInstance(): undefined {
+    return undefined;
+  }
+
   isFloating(): boolean {
     return false;
   }

@@ -1,14 +1,16 @@
 /** Hosts that share a default ID or a check ID, through a gateway with default-deny ACLs. */
 
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { headerOf } from '../../../gateway/http/message.ts';
-import { SERVERS, SecuredCluster } from '../secured/cluster.ts';
+import { CLIENTS, SERVERS, SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
+import { HTTP_PORT } from '../world/http.ts';
 import { Agents } from './agents.ts';
 import { runSharedIds } from './shared-ids.ts';
 
 const FIRST = Number(process.env.PROCONSUL_SEED ?? 1);
 const [A, B, C, OPERATOR] = ['192.0.2.1', '192.0.2.2', '192.0.2.3', '198.51.100.9'];
+const SETTINGS = { GATEWAY_TRUSTED_PROXIES: '10.0.0.0/8' };
 const Check = { TTL: '1h', Status: 'passing' };
 
 test.each([1, 2])('in random history %i, exactly the running hosts pass', async (seed) => {
@@ -46,7 +48,7 @@ function run(work) {
       await work({ cluster, from, instances, register });
     },
     undefined,
-    { hasDataDirs: true, gatewaySettings: { GATEWAY_TRUSTED_PROXIES: '10.0.0.0/8' } },
+    { hasDataDirs: true, gatewaySettings: SETTINGS },
   );
 }
 
@@ -216,6 +218,106 @@ test.each([0, 5000])("a predecessor's heartbeat does not count %i ms after the l
     expect([(await from(A, 'check/fail/service:only')).status, status()]).toEqual([200, 'passing']);
   }),
 );
+
+describe('a search for a shared ID', () => {
+  const UNDETERMINED = { status: 503, text: expect.stringMatching(/^Could not determine/) };
+  const GET = { method: 'GET' };
+
+  /** Loses all servers. The gateway may send tokens to both client agents, unless it is told to trust fewer. */
+  const outage = ({ address = B, killed = [], trusted = CLIENTS }, work) =>
+    run(async ({ cluster, from, register }) => {
+      const urls = [...SERVERS, ...trusted].map((node) => `http://${cluster.ipOf(node)}:${HTTP_PORT}`);
+      const placeAt = (via) => ({ via, headers: ['X-Proconsul-Floating', '1'] });
+      await register(A, {}, placeAt('client2'));
+      await register(C, { ID: 'unique' }, placeAt('client2'));
+      await register(address, {}, { caller: B });
+      await cluster.sleep(2000);
+      const statusOf = (id, node = 'client2') =>
+        cluster.agent(node).local.checks().get(`service:${id}`)?.Status;
+      expect(statusOf('a-web')).toBe('passing');
+      if (address === B) expect(statusOf(`a-web@${B}`, 'client1')).toBe('passing');
+      // An agent needs the token in its cache.
+      await from(B, 'services', { ...GET, via: 'client1' });
+      cluster.gateway('gateway').end();
+      cluster.restartGateway('gateway', { ...SETTINGS, GATEWAY_NODES: urls.join(',') });
+      await cluster.untilRouted();
+      for (const node of [...SERVERS, ...killed]) cluster.kill(node);
+      await cluster.sleep(30_000);
+      await work({ from, statusOf });
+    });
+
+  test.each([
+    ['is down', { killed: ['client1'] }],
+    ['may not see the token', { trusted: ['client2'] }],
+    ['has it under a host name', { address: 'b.example' }],
+  ])("spares the first host's instance if the second's agent %s", (_, faults) =>
+    outage(faults, async ({ from, statusOf }) => {
+      expect(await from(B, 'check/fail/service:a-web')).toMatchObject(UNDETERMINED);
+      expect(statusOf('a-web')).toBe('passing');
+      expect((await from(A, 'check/fail/service:a-web')).status).toBe(200);
+      for (const path of ['check/pass/service:a-web', 'service/recheck/a-web'])
+        expect(await from(B, path)).toMatchObject(UNDETERMINED);
+      expect(statusOf('a-web')).toBe('critical');
+      for (const path of ['service/a-web', 'health/service/id/a-web']) {
+        expect(await from(B, path, GET)).toMatchObject(UNDETERMINED);
+        expect((await from(A, path, GET)).text).toContain(A);
+      }
+    }),
+  );
+
+  test("still serves each host's own instance, a derived ID, a unique ID and a named agent", () =>
+    outage({}, async ({ from, statusOf }) => {
+      const second = `a-web@${B}`;
+      for (const [caller, id, stored, node, headers] of [
+        [A, 'a-web', 'a-web', 'client2'],
+        [B, 'a-web', second, 'client1'],
+        [OPERATOR, second, second, 'client1'],
+        [OPERATOR, 'unique', 'unique', 'client2'],
+        [OPERATOR, 'a-web', 'a-web', 'client2', ['X-Proconsul-Node', 'client2']],
+      ]) {
+        for (const [verb, status] of Object.entries({ fail: 'critical', pass: 'passing' })) {
+          const response = await from(caller, `check/${verb}/service:${id}`, { headers });
+          expect([response.status, statusOf(stored, node)]).toEqual([200, status]);
+        }
+        expect(JSON.parse((await from(caller, `service/${id}`, { ...GET, headers })).text).ID).toBe(stored);
+      }
+    }));
+
+  test("spares the first host's instance in a long election, when a server finds that none fits", () =>
+    run(async ({ cluster, from, register }) => {
+      const leader = SERVERS.find((node) => cluster.agent(node).server.isLeader());
+      const [follower, survivor] = SERVERS.filter((node) => node !== leader);
+      await register(A, {}, { via: survivor, headers: ['X-Proconsul-Floating', '1'] });
+      await register(B);
+      await cluster.sleep(2000);
+      for (const node of [leader, follower]) cluster.kill(node);
+      await cluster.sleep(5000);
+      const status = () => cluster.agent(survivor).local.checks().get('service:a-web')?.Status;
+      expect(await from(C, 'check/fail/service:a-web')).toMatchObject(UNDETERMINED);
+      expect(status()).toBe('passing');
+      expect([(await from(A, 'check/fail/service:a-web')).status, status()]).toEqual([200, 'critical']);
+    }));
+
+  test("among a lost cluster's services changes no other host's instance", () =>
+    run(async ({ cluster, from, instances, register }) => {
+      await register(A, {}, { via: 'client2', headers: ['X-Proconsul-Floating', '1'] });
+      await register(B);
+      await cluster.sleep(2000);
+      const search = {
+        via: 'client2',
+        headers: ['X-Proconsul-Search', '1', 'X-Proconsul-Client-Address', C],
+      };
+      for (const [path, call] of [
+        ['service/a-web', { method: 'PATCH', body: { Port: 81 } }],
+        ['service/maintenance/a-web?enable=true'],
+        ['check/register', { body: { Name: 'disk', ServiceID: 'a-web', TTL: '1h' } }],
+        ['check/deregister/service:a-web'],
+        ['service/deregister/a-web'],
+      ])
+        expect((await from(C, path, { ...search, ...call })).status, path).toBe(404);
+      expect(await instances('?passing')).toEqual({ 'a-web': A, [`a-web@${B}`]: B });
+    }));
+});
 
 test('a registration does not erase an address', () =>
   run(async ({ from, instances, register }) => {
