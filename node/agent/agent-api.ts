@@ -133,7 +133,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     services: () => local.services(),
     checks: () => local.checks(),
     isFloating: (serviceId) => local.isFloating(serviceId),
-    sharingInstance: (serviceId) => local.sharingInstance(serviceId),
+    sharingInstance: (kind, id) => local.sharingInstance(kind, id),
     ownDefinition: (serviceId) => local.ownDefinition(serviceId),
     previousRelease: previousRelease({
       ...local.previousRelease,

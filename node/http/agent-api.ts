@@ -150,8 +150,8 @@ export interface LocalOperations {
   checks(): ReadonlyMap<string, HealthCheck>;
   /** Whether this is a floating service assigned to the agent. */
   isFloating(serviceId: string): boolean;
-  /** The floating service with this ID, or the parent of this sidecar, if several hosts have registered it under one ID. */
-  sharingInstance(serviceId: string): Service | undefined;
+  /** The floating service that has this service, sidecar or check, if hosts share its ID or the check's. */
+  sharingInstance(kind: ItemKind, id: string): Service | undefined;
   /** Undefined for an unknown or floating service, and for a sidecar. */
   ownDefinition(serviceId: string): InstanceDefinition | undefined;
   /** Calls back once when this local service changes or is removed. @returns a cancel function */

@@ -178,6 +178,7 @@ export const PlacedService = struct(
     sharesId: optional(
       bool('Another host may have succeeded it, so it is removed once it has long been critical.'),
     ),
+    sharedChecks: optional(listOf(text(), 'The IDs of its checks that other services have asked for too.')),
   },
 );
 export type PlacedService = Static<typeof PlacedService>;

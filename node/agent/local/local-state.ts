@@ -41,6 +41,7 @@ export interface LocalPlacement {
   /** See `PlacedService`. */
   readonly since: number;
   readonly sharesId?: boolean;
+  readonly sharedChecks?: readonly string[];
 }
 
 export interface CheckRecord {

@@ -111,9 +111,12 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
 
   return {
     ...registrar,
-    sharingInstance(serviceId) {
-      const placement = state.service(serviceId)?.floating;
-      return placement?.sharesId ? state.services().get(placement.id) : undefined;
+    sharingInstance(kind, id) {
+      const placement = state.service(
+        kind === 'service' ? id : (state.check(id)?.check.ServiceID ?? ''),
+      )?.floating;
+      const isShared = placement?.sharesId || (kind === 'check' && placement?.sharedChecks?.includes(id));
+      return placement && isShared ? state.services().get(placement.id) : undefined;
     },
     ...createHeartbeats(registry, health, options),
     reportGateway,

@@ -17,8 +17,7 @@ import { agentOf } from './parts.ts';
  */
 export function refuseOtherHosts(request: HttpRequest, kind: ItemKind, id: string): void {
   if (request.header(SEARCH_HEADER) === undefined) return;
-  const agent = agentOf(request);
-  const instance = agent.sharingInstance(kind === 'service' ? id : (agent.checks().get(id)?.ServiceID ?? ''));
+  const instance = agentOf(request).sharingInstance(kind, id);
   if (instance === undefined || isDerived(id, instance) || isAtCaller(request, instance)) return;
   throw notFound(`Several hosts have the ${subjectOf({ kind, id })}, and this one may not be the caller's.`);
 }

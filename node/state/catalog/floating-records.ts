@@ -8,7 +8,7 @@ import {
   type RegisterRequest,
   type Service,
 } from '../../../shared/model/catalog.ts';
-import { itemKey } from '../../../shared/model/final-removals.ts';
+import { type ItemKind, itemKey } from '../../../shared/model/final-removals.ts';
 import type {
   FloatingPart,
   FloatingPlace,
@@ -359,6 +359,7 @@ export function placedServices(
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
   const { id, node, generation, since, waits, renewals, gateway } = record;
+  const sharedChecks = sharedIdsOf(record, 'check');
   return {
     id,
     node,
@@ -369,11 +370,19 @@ export function placedService(tables: Tables, record: FloatingRecord): PlacedSer
     ...(renewals && { renewals: [...renewals] }),
     ...(gateway !== undefined && { gateway }),
     ...(sharesServiceId(record) && { sharesId: true }),
+    ...(sharedChecks.length > 0 && { sharedChecks }),
   };
 }
 
-export function sharesServiceId({ origin }: FloatingRecord): boolean {
-  return origin?.sharedIds?.some((item) => item.startsWith(itemKey('service', ''))) === true;
+export function sharesServiceId(record: FloatingRecord): boolean {
+  return sharedIdsOf(record, 'service').length > 0;
+}
+
+function sharedIdsOf({ origin }: FloatingRecord, kind: ItemKind): string[] {
+  const prefix = itemKey(kind, '');
+  return (
+    origin?.sharedIds?.flatMap((item) => (item.startsWith(prefix) ? item.slice(prefix.length) : [])) ?? []
+  );
 }
 
 export function currentParts(tables: Tables, { node, parts }: FloatingRecord): FloatingPart[] {

@@ -283,6 +283,24 @@ describe('a search for a shared ID', () => {
       }
     }));
 
+  test('spares a check whose ID another service shares', () =>
+    run(async ({ cluster, from, register }) => {
+      const withCheck = (ID) => ({ ID, Check: { ...Check, CheckID: 'alive' } });
+      await register(A, withCheck('one'), { via: 'client2', headers: ['X-Proconsul-Floating', '1'] });
+      await register(B, withCheck('two'));
+      await cluster.sleep(2000);
+      const search = (caller, path, call) =>
+        from(caller, path, {
+          via: 'client2',
+          headers: ['X-Proconsul-Search', '1', 'X-Proconsul-Client-Address', caller],
+          ...call,
+        });
+      expect((await search(B, 'check/fail/alive')).status).toBe(404);
+      expect(cluster.agent('client2').local.checks().get('alive').Status).toBe('passing');
+      expect((await search(A, 'check/fail/alive')).status).toBe(200);
+      expect((await search(B, 'service/one', GET)).status).toBe(200);
+    }));
+
   test("spares the first host's instance in a long election, when a server finds that none fits", () =>
     run(async ({ cluster, from, register }) => {
       const leader = SERVERS.find((node) => cluster.agent(node).server.isLeader());
