@@ -145,7 +145,7 @@ describe.runIf(hasTool('chromium'))('writes', () => {
     await shows('1 unchanged');
     expect((await stored(folder))[`${folder}stale`]).toBe('old');
     await page.press('All together');
-    await shows('This is all of them');
+    await shows('This is all that can be undone together');
   });
 
   test('an export has the current keys, and can be imported whatever its size and names', async () => {
