@@ -60,6 +60,8 @@ export const GENERATION_HEADER = 'x-proconsul-generation';
 
 /** Marks a request that no server has directed to this agent, so that the ID may be another host's here. */
 export const SEARCH_HEADER = 'x-proconsul-search';
+/** Its value if the gateway has derived the ID from the caller's address, which the instance may have left. */
+export const GUESSED_ID = 'guess';
 
 /** In the response to a heartbeat: the gateway should pass it to the leader too. */
 export const ISOLATED_HEADER = 'x-proconsul-isolated';

@@ -139,7 +139,8 @@ export class Heartbeats {
       known !== undefined,
     );
     if (node === undefined) return response.status === 503 ? this.#undetermined(subject) : response;
-    this.#remember(key, { node, deaths: node.deaths, generation: undefined, id, namedMs: NEVER });
+    if (response.status === 200)
+      this.#remember(key, { node, deaths: node.deaths, generation: undefined, id, namedMs: NEVER });
     return response;
   }
 

@@ -2,12 +2,17 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
-import { SEARCH_HEADER, subjectOf, undeterminedText } from '../../../shared/http/virtual-agent.ts';
+import {
+  GUESSED_ID,
+  SEARCH_HEADER,
+  subjectOf,
+  undeterminedText,
+} from '../../../shared/http/virtual-agent.ts';
 import { machineAt } from '../../../shared/instances/machine-checks.ts';
 import { callerOf, derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
-import type { PoolRequest } from '../../upstream/request.ts';
+import { type PoolRequest, withoutWait } from '../../upstream/request.ts';
 import { isLeadershipLost } from '../../upstream/retry-rules.ts';
 import { type Context, LOCAL_TIMEOUT_MS, nameOf, placedIdOf } from './agents.ts';
 import { isTrusted } from './to-leader.ts';
@@ -30,6 +35,9 @@ const MAX_TRIED = 16;
 
 /** An agent then denies having an instance that may be another host's. */
 export const asSearch = derivedHeaders((headers) => [...headers, SEARCH_HEADER, '1']);
+const asGuess = derivedHeaders((headers) => [...headers, SEARCH_HEADER, GUESSED_ID]);
+/** Every search waits for the silent agents' attempts at a derived ID, although few callers have one. */
+const DERIVED_TIMEOUT_MS = 500;
 
 /**
  * For heartbeats and reads, which change nothing for good.
@@ -85,13 +93,38 @@ async function tryDerived(
   const subject = { kind, id: `${requested}@${machine}` };
   // The ID ends the path.
   const target = request.target.replace(/\?|$/, `${encodeURIComponent(`@${machine}`)}$&`);
+  const guess = { ...request, target, headers: asGuess(request.headers) };
   const results = await Promise.all(
     likeliest(context, request, subject, all).map((node) =>
-      tryEach(context, { ...request, target }, subject, [node]),
+      tryAt(context, node, request.kind.blocking ? withoutWait(guess) : guess, DERIVED_TIMEOUT_MS),
     ),
   );
-  const found = results.find((result) => result.found?.node !== undefined)?.found;
-  return found && { ...found, id: subject.id };
+  // An error may precede the agent's lookup. A read of health reports a failing instance as one.
+  const found = results.find(
+    (result) => result?.response.status === 200 || (request.kind.isRead && isUnhealthy(result?.response)),
+  );
+  const last = found && request.kind.blocking ? await tryAt(context, found.node, guess, undefined) : found;
+  return last && { ...last, id: subject.id };
+}
+
+function isUnhealthy(response: UpstreamResponse | undefined): boolean {
+  return response?.status === 429 || response?.status === 503;
+}
+
+/** @returns undefined if the agent does not respond */
+async function tryAt(
+  context: Context,
+  node: PoolNode,
+  request: PoolRequest,
+  limitMs: number | undefined,
+): Promise<{ readonly node: PoolNode; readonly response: UpstreamResponse } | undefined> {
+  try {
+    return { node, response: await context.sendTo(node, request, limitMs) };
+  } catch (error) {
+    if (!(error instanceof ConsulError) || (error.applied !== 'no' && request.kind.replay !== 'always'))
+      throw error;
+    return undefined;
+  }
 }
 
 /** Sends the request to one agent after the other. */
@@ -104,21 +137,12 @@ async function tryEach(
   const nodes = likeliest(context, request, subject, all);
   let isComplete = nodes.length === all.length;
   let denial: Found | undefined;
+  const search = { ...request, headers: asSearch(request.headers) };
   for (const node of nodes) {
-    try {
-      const response = await context.sendTo(
-        node,
-        { ...request, headers: asSearch(request.headers) },
-        request.kind.blocking ? undefined : LOCAL_TIMEOUT_MS,
-      );
-      if (response.status === 403) denial ??= { response };
-      else if (await isLeadershipLost(response)) isComplete = false;
-      else if (response.status !== 404) return { found: { response, node }, isComplete };
-    } catch (error) {
-      if (!(error instanceof ConsulError) || (error.applied !== 'no' && request.kind.replay !== 'always'))
-        throw error;
-      isComplete = false;
-    }
+    const found = await tryAt(context, node, search, request.kind.blocking ? undefined : LOCAL_TIMEOUT_MS);
+    if (found === undefined || (await isLeadershipLost(found.response))) isComplete = false;
+    else if (found.response.status === 403) denial ??= { response: found.response };
+    else if (found.response.status !== 404) return { found, isComplete };
   }
   return { ...(denial && { found: denial }), isComplete };
 }

@@ -1,7 +1,7 @@
 /** Keeps a gateway's search for an ID, which no server has resolved, away from other hosts' instances. */
 
 import { notFound } from '../../../shared/errors.ts';
-import { SEARCH_HEADER, subjectOf } from '../../../shared/http/virtual-agent.ts';
+import { GUESSED_ID, SEARCH_HEADER, subjectOf } from '../../../shared/http/virtual-agent.ts';
 import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
 import { machineAt } from '../../../shared/instances/machine-checks.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
@@ -16,9 +16,11 @@ import { agentOf } from './parts.ts';
  * @throws ConsulError 404, on which the gateway tries the next agent
  */
 export function refuseOtherHosts(request: HttpRequest, kind: ItemKind, id: string): void {
-  if (request.header(SEARCH_HEADER) === undefined) return;
+  const mark = request.header(SEARCH_HEADER);
+  if (mark === undefined) return;
   const instance = agentOf(request).sharingInstance(kind, id);
-  if (instance === undefined || isDerived(id, instance) || isAtCaller(request, instance)) return;
+  if (instance === undefined || isAtCaller(request, instance)) return;
+  if (mark !== GUESSED_ID && isDerived(id, instance)) return;
   throw notFound(`Several hosts have the ${subjectOf({ kind, id })}, and this one may not be the caller's.`);
 }
 

@@ -224,7 +224,7 @@ describe('a search for a shared ID', () => {
   const GET = { method: 'GET' };
 
   /** Loses all servers. The gateway may send tokens to both client agents, unless it is told to trust fewer. */
-  const outage = ({ address = B, killed = [], trusted = CLIENTS }, work) =>
+  const outage = ({ address = B, killed = [], trusted = CLIENTS, before = undefined }, work) =>
     run(async ({ cluster, from, register }) => {
       const urls = [...SERVERS, ...trusted].map((node) => `http://${cluster.ipOf(node)}:${HTTP_PORT}`);
       const placeAt = (via) => ({ via, headers: ['X-Proconsul-Floating', '1'] });
@@ -238,12 +238,13 @@ describe('a search for a shared ID', () => {
       if (address === B) expect(statusOf(`a-web@${B}`, 'client1')).toBe('passing');
       // An agent needs the token in its cache.
       await from(B, 'services', { ...GET, via: 'client1' });
+      await before?.({ cluster, from });
       cluster.gateway('gateway').end();
       cluster.restartGateway('gateway', { ...SETTINGS, GATEWAY_NODES: urls.join(',') });
       await cluster.untilRouted();
       for (const node of [...SERVERS, ...killed]) cluster.kill(node);
       await cluster.sleep(30_000);
-      await work({ from, statusOf });
+      await work({ cluster, from, statusOf });
     });
 
   test.each([
@@ -282,6 +283,32 @@ describe('a search for a shared ID', () => {
         expect(JSON.parse((await from(caller, `service/${id}`, { ...GET, headers })).text).ID).toBe(stored);
       }
     }));
+
+  test('remembers no ID from an error that precedes the lookup', () =>
+    outage({}, async ({ from }) => {
+      const update = (Status) => from(C, 'check/update/service:unique', { body: { Status } });
+      expect((await update('fine')).status).toBe(400);
+      expect((await update('passing')).status).toBe(200);
+    }));
+
+  test('does not wait long for a silent agent that may have the derived ID', () =>
+    outage({}, async ({ cluster, from }) => {
+      const { ContentHash } = JSON.parse((await from(A, 'service/a-web', GET)).text);
+      cluster.agent('client1').host.pause(60_000);
+      const pending = from(A, `service/a-web?hash=${ContentHash}x&wait=5m`, GET);
+      expect(await Promise.race([pending, cluster.sleep(1500)])).toMatchObject({ status: 200 });
+    }));
+
+  test("spares an instance that has kept the caller's derived ID at another address", () => {
+    const before = async ({ cluster, from }) => {
+      await from(OPERATOR, `service/a-web@${B}`, { method: 'PATCH', body: { Address: C } });
+      await cluster.sleep(2000);
+    };
+    return outage({ before }, async ({ from, statusOf }) => {
+      expect(await from(B, 'check/fail/service:a-web')).toMatchObject(UNDETERMINED);
+      expect(statusOf(`a-web@${B}`, 'client1')).toBe('passing');
+    });
+  });
 
   test('spares a check whose ID another service shares', () =>
     run(async ({ cluster, from, register }) => {
