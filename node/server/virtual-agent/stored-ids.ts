@@ -44,12 +44,13 @@ export function withStoredIds(
       shared.push({ serviceId: each, item });
   };
   const suffix = id.startsWith(`${question.id}@`) ? id.slice(question.id.length + 1) : undefined;
+  const withStoredAlias = aliasResolver(sources, question, meant);
   const stored = <Check extends CheckDefinition>(
     given: Check,
     requested: string | undefined,
     serviceId = id,
   ): Check => {
-    const check = withStoredAlias(sources, given, question, meant);
+    const check = withStoredAlias(given);
     const claim = question.claims?.find((each) => each.id === requested);
     if (claim === undefined) return check;
     // A restored definition has its stored IDs, so only their present holders are in its way.
@@ -121,20 +122,23 @@ export function withStoredIds(
   return { change: { ...change, definition }, storedId, origin, sharing: { ...sharing, warnings } };
 }
 
-/** A local alias means the target on its instance's host, or else the caller's. */
-function withStoredAlias<Check extends CheckDefinition>(
+/** A local alias means the target on its instance's host, or else the caller's. Each target is resolved once. */
+function aliasResolver(
   sources: Sources,
-  check: Check,
   question: Question,
   { floating, id }: Meant,
-): Check {
-  const { AliasNode, AliasService } = check;
-  if (!AliasService || AliasNode || question.isExact) return check;
-  const targetAt = (address: string) => {
-    const target = resolveReference(sources, { kind: 'service', id: AliasService }, address);
+): <Check extends CheckDefinition>(check: Check) => Check {
+  const host = question.registration?.Address ?? floating?.address ?? '';
+  const storedIds = new Map([[question.id, id]]);
+  const targetAt = (named: string, address: string) => {
+    const target = resolveReference(sources, { kind: 'service', id: named }, address);
     return target?.kind === 'meant' ? target.id : undefined;
   };
-  const host = question.registration?.Address ?? floating?.address ?? '';
-  const stored = AliasService === question.id ? id : (targetAt(host) ?? targetAt(question.caller));
-  return stored === undefined || stored === AliasService ? check : { ...check, AliasService: stored };
+  return (check) => {
+    const { AliasNode, AliasService: named } = check;
+    if (!named || AliasNode || question.isExact) return check;
+    const stored = storedIds.get(named) ?? targetAt(named, host) ?? targetAt(named, question.caller) ?? named;
+    storedIds.set(named, stored);
+    return stored === named ? check : { ...check, AliasService: stored };
+  };
 }

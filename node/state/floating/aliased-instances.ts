@@ -1,5 +1,6 @@
 /** Finds the target of a floating service's alias check, on whichever node it is. */
 
+import { machineAt } from '../../../shared/instances/machine-checks.ts';
 import type { AliasedInstance } from '../../../shared/model/floating.ts';
 import { SERF_HEALTH } from '../catalog/checks.ts';
 import { placedPart } from '../catalog/floating-records.ts';
@@ -21,10 +22,10 @@ export function aliasedInstances(
   tables: Tables,
   alias: { readonly node: string; readonly service: string; readonly check: string },
 ): QueryResult<AliasedInstance[] | null> {
-  const own = placedPart(tables, alias.node, alias.service)?.checks.find(
-    ({ check }) => check.CheckID === alias.check,
-  );
-  const id = own?.definition?.AliasNode ? '' : (own?.definition?.AliasService ?? '');
+  const part = placedPart(tables, alias.node, alias.service);
+  const own = part?.checks.find(({ check }) => check.CheckID === alias.check);
+  const named = own?.definition?.AliasNode ? '' : (own?.definition?.AliasService ?? '');
+  const id = named && presentId(tables, named, part?.service.Address ?? '');
   const placed = tables.floatingByService.get(nameKey(id));
   const nodeKeys = placed ? [nameKey(placed.node)] : tables.nodesByServiceId.values(keysUnder(nameKey(id)));
   const records = nodeKeys
@@ -48,4 +49,18 @@ export function aliasedInstances(
     [topic.floatingOn(alias.node), ...candidates, ...health],
     id === '' || (placed && records.length === 0) ? null : instances,
   );
+}
+
+/** An instance that registers again may be stored under its ID's other form, plain or derived from its address. */
+function presentId(tables: Tables, named: string, address: string): string {
+  const host = machineAt(address) ?? address;
+  const suffix = `@${host}`;
+  const isOnHost = (id: string): boolean =>
+    tables.floatingByService
+      .get(nameKey(id))
+      ?.parts.some(
+        ({ service: { Address, ID } }) => ID === id && (machineAt(Address) ?? Address) === host,
+      ) === true;
+  const other = named.endsWith(suffix) ? named.slice(0, -suffix.length) : named + suffix;
+  return !isOnHost(named) && isOnHost(other) ? other : named;
 }

@@ -121,6 +121,25 @@ test.each([
   }),
 );
 
+test("an alias check follows its host's instance when that registers again under the ID's other form", () =>
+  run(async ({ cluster, instances, ok, register }) => {
+    for (const address of [A, B]) {
+      await register(address);
+      await register(address, { Name: 'a-front', Check: { AliasService: 'a-web' } });
+    }
+    const passingFronts = async () => {
+      await cluster.sleep(10_000);
+      return Object.values(await instances('?passing', 'a-front')).sort();
+    };
+    await ok(A, 'agent/service/deregister/a-web');
+    await register(A);
+    expect(await passingFronts()).toEqual([A, B]);
+    for (const address of [A, B]) await ok(address, 'agent/service/deregister/a-web');
+    await register(B);
+    expect(await instances()).toEqual({ 'a-web': B });
+    expect(await passingFronts()).toContain(B);
+  }));
+
 test("a sidecar's alias check mirrors the instance that it is registered with", () =>
   run(async ({ cluster, instances, ok, register }) => {
     const Connect = { SidecarService: { Check: { AliasService: 'a-web' } } };
