@@ -112,7 +112,14 @@ async function readPlan(call: CallApi, query: URLSearchParams, isLocal: boolean)
     isPartial ||= response.isPartial && request.path === '/v1/undo';
     return response;
   });
-  const { candidates, warnings } = await readUndoPlan(send, selectors);
+  const found = await readUndoPlan(send, selectors).catch((error: unknown) => {
+    if (!selectors.author || !(error instanceof ApiError) || error.status !== 403) throw error;
+    return undefined;
+  });
+  // A token may see who changed its own objects, but needs `acl:read` to select by another author.
+  if (found === undefined)
+    return readPlan(call, new URLSearchParams([...query].filter(([name]) => name !== 'author')), isLocal);
+  const { candidates, warnings } = found;
   const [ids, prefix] = [query.getAll('id'), query.get('prefix') ?? ''];
   const named = candidates.filter(
     ({ Action, Name }) =>
