@@ -209,11 +209,12 @@ describe.runIf(canRun)('a reader of both guides', () => {
     await eventually(
       async () => {
         await curl('agent/services', undefined, { port: 8530, flags: `-H "X-Proconsul-Node: ${first}"` });
-        return log('bare.log').includes("refuses this gateway's client certificate");
+        return log('bare.log').includes('cannot reach an agent');
       },
-      'the reason',
+      'a failed request',
       POLL_MS,
     );
+    await logs('bare.log', "refuses this gateway's client certificate");
     await logs('mixed.log', 'dropping an agent that belongs to Proconsul');
 
     await says(2, 'refused mixed', 'failed moved: Error: PUT http://127.0.0.1:8500/v1/kv/app/lock');
