@@ -37,7 +37,7 @@ import { currentParts } from '../../state/catalog/floating-records.ts';
 import { keysUnder, nameKey } from '../../state/collections/byte-text.ts';
 import type { FloatingRecord, Origin } from '../../state/records.ts';
 import type { Tables } from '../../state/tables.ts';
-import { admitPatch, admittedCheckChange, admittedRegistration } from '../endpoints/floating.ts';
+import { admitPatch, admittedCheckChange, admittedRegistration } from '../floating-admission.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { floatingAdmission } from '../meta-key-admission.ts';
 import type { Agents } from './agents.ts';
