@@ -393,10 +393,11 @@ function textOf(value: unknown): string {
 }
 
 describe('random histories', { tags: 'long' }, () => {
-  it.each([1, 2, 3, 4, 5, 6])(
-    'never miss a change, wake for it, and raise the index: seed %i',
-    async (seed) => {
+  it.each(['base', 'current'].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [seed, level])))(
+    'never miss a change, wake for it, and raise the index: seed %i at the %s level',
+    async (seed, level) => {
       const harness = new Harness(seed);
+      if (level === 'current') harness.raiseLevel();
       let before = resultsOf(harness);
       for (let i = 0; i < 400; i++) {
         const woken = new Set<string>();

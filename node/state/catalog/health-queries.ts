@@ -2,6 +2,7 @@
 
 import type { HealthCheck, HealthEntry, ServiceNode } from '../../../shared/model/catalog.ts';
 import type { Steps } from '../../lib/steps.ts';
+import { clusterLevel } from '../cluster-level.ts';
 import { keysUnder, nameKey } from '../collections/byte-text.ts';
 import { ALL, type KeyRange, type OrderedMap } from '../collections/ordered-map.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
@@ -55,10 +56,12 @@ export function* serviceHealth(
   tags: readonly string[],
   nodeMeta: NodeMeta,
 ): Steps<QueryResult<HealthEntry[]>> {
+  // Below this level, a change of the mark raises no index, and the other servers may not know it.
+  const marksAddressless = clusterLevel(tables) >= 11;
   const value = yield* instancesOf(tables, service, kind, tags, nodeMeta, (node, instance) => {
     const entry = healthEntry(node, instance);
     const { nodeKey, service: own } = instance;
-    return isAddressless(own) && placedHere(tables, nodeKey, own.ID)
+    return marksAddressless && isAddressless(own) && placedHere(tables, nodeKey, own.ID)
       ? { ...entry, HasNoAddress: true }
       : entry;
   });
