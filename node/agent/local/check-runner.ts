@@ -117,10 +117,17 @@ export function createCheckRunner(
     const own = state.serviceOfCheck(checkId);
     const asAgent = { env, backend, target, datacenter, token: () => options.agentToken?.() || token() };
     const watchElsewhere = own?.floating && (() => watchFloatingAlias(asAgent, own.service.ID, reportResult));
+    // A shared ID at another address may be another host's instance, which only the servers can tell.
+    const hasService = (id: string): boolean => {
+      const local = state.service(id);
+      const address = state.serviceOfCheck(checkId)?.service.Address;
+      const isDoubtful = own?.floating && local?.floating?.sharesId && local.service.Address !== address;
+      return view.hasService(id) && !isDoubtful;
+    };
     aliases.set(
       checkId,
       node === undefined
-        ? watchLocalAlias(env, target, view, reportResult, watchElsewhere)
+        ? watchLocalAlias(env, target, { ...view, hasService }, reportResult, watchElsewhere)
         : watchRemoteAlias({ env, backend, target, datacenter, token }, reportResult),
     );
   };

@@ -1,6 +1,8 @@
 /** Finds the target of a floating service's alias check, on whichever node it is. */
 
 import { machineAt } from '../../../shared/instances/machine-checks.ts';
+import type { Service } from '../../../shared/model/catalog.ts';
+import { itemKey } from '../../../shared/model/final-removals.ts';
 import type { AliasedInstance } from '../../../shared/model/floating.ts';
 import { SERF_HEALTH } from '../catalog/checks.ts';
 import { placedPart } from '../catalog/floating-records.ts';
@@ -38,6 +40,8 @@ export function aliasedInstances(
       // A live agent does not list its own `serfHealth`.
       checks: [...(tables.nodes.get(nodeKey)?.checks ?? []), ...checks]
         .filter(({ CheckID, Status }) => nameKey(CheckID) !== SERF_HEALTH || Status !== 'passing')
+        // The agent selects the checks by the ID that it knows.
+        .map((check) => (check.ServiceID === id ? { ...check, ServiceID: named } : check))
         .map((check) => (placed ? check : { ...check, Name: id, Output: `${id} ${HIDDEN_OUTPUT}` })),
     }));
   const health = records.map(({ service }) => topic.serviceHealth(service.Service));
@@ -55,12 +59,17 @@ export function aliasedInstances(
 function presentId(tables: Tables, named: string, address: string): string {
   const host = machineAt(address) ?? address;
   const suffix = `@${host}`;
-  const isOnHost = (id: string): boolean =>
-    tables.floatingByService
-      .get(nameKey(id))
-      ?.parts.some(
-        ({ service: { Address, ID } }) => ID === id && (machineAt(Address) ?? Address) === host,
-      ) === true;
-  const other = named.endsWith(suffix) ? named.slice(0, -suffix.length) : named + suffix;
-  return !isOnHost(named) && isOnHost(other) ? other : named;
+  const recordOf = (id: string) => tables.floatingByService.get(nameKey(id));
+  const serviceOf = (id: string) => recordOf(id)?.parts.find(({ service }) => service.ID === id)?.service;
+  const isOnHost = (service: Service | undefined): boolean =>
+    service !== undefined && (machineAt(service.Address) ?? service.Address) === host;
+  const isDerived = named.endsWith(suffix);
+  const otherId = isDerived ? named.slice(0, -suffix.length) : named + suffix;
+  const [target, other] = [serviceOf(named), serviceOf(otherId)];
+  if (isOnHost(target) || !isOnHost(other)) return named;
+  if (target !== undefined && target.Service !== other?.Service) return named;
+  // Anybody may choose an ID that looks derived.
+  return isDerived || recordOf(otherId)?.origin?.sharedIds?.includes(itemKey('service', named))
+    ? otherId
+    : named;
 }

@@ -138,6 +138,22 @@ test("an alias check follows its host's instance when that registers again under
     await register(B);
     expect(await instances()).toEqual({ 'a-web': B });
     expect(await passingFronts()).toContain(B);
+    await register(A);
+    await ok(A, 'agent/check/fail/service:a-web');
+    expect(await passingFronts()).toEqual([B]);
+  }));
+
+test("an alias check ignores another service whose ID only looks like its host's instance", () =>
+  run(async ({ cluster, instances, ok, register }) => {
+    const at = (via) => ({ via, headers: ['X-Proconsul-Floating', '1'] });
+    await register(B, {}, at('client1'));
+    await register(A, { Name: 'a-other', ID: `a-web@${A}` });
+    await register(A, { Name: 'a-front', Check: undefined }, at('client2'));
+    const body = { Name: 'alias', ServiceID: 'a-front', AliasService: 'a-web' };
+    await ok(A, 'agent/check/register', { body });
+    await ok(B, 'agent/check/fail/service:a-web');
+    await cluster.sleep(10_000);
+    expect(await instances('?passing', 'a-front')).toEqual({});
   }));
 
 test("a sidecar's alias check mirrors the instance that it is registered with", () =>
