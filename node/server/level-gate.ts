@@ -6,14 +6,18 @@ import type { RaftNode } from '../raft/types.ts';
 import { levelOfCall, upgradeRequired } from '../rpc/call-level.ts';
 import { memberOfPeer, type ServerMember } from '../rpc/server-members.ts';
 import { adoptFormerItems } from '../state/catalog/absent-items.ts';
+import { touchAddressless } from '../state/catalog/floating-records.ts';
 import { clusterLevel, raiseClusterLevel } from '../state/cluster-level.ts';
 import type { Tables } from '../state/tables.ts';
 import { dropUnboundResults } from '../state/writes/write-sessions.ts';
 import { logCommand } from './commands/commands.ts';
 
 /** The only command that is logged above the cluster's level: `LevelGate.commonLevel` gates it. */
-export const levelRaised = logCommand('protocol-level', ({ tables }, { level }: { level: number }) => {
+export const levelRaised = logCommand('protocol-level', (change, { level }: { level: number }) => {
+  const { tables } = change;
+  const former = clusterLevel(tables);
   raiseClusterLevel(tables, level);
+  if (former < 11) for (const record of tables.floating.values()) touchAddressless(change, record);
   if (level >= 4) dropUnboundResults(tables);
   adoptFormerItems(tables);
 });

@@ -406,3 +406,17 @@ it('placements survive a snapshot, and snapshots without placements still load',
   expect(empty.includes('floating')).toBe(false);
   await expect(createStateMachine(new Store()).restore(streamOf(empty))).resolves.toBeUndefined();
 });
+
+it('wakes the watchers of a service without an address when the level begins to mark it', () => {
+  const parts = [floatingPart(service('monitor', 'monitor', { Port: 0, Address: '' }), [])];
+  harness.write(floatingRegister, { ...web('n1'), parts });
+  const read = () => harness.read(healthServiceNodes, healthArgs('monitor'));
+  const before = read();
+  expect(before.value[0].HasNoAddress).toBeUndefined();
+  let isWoken = false;
+  harness.store.watches.watch(before.topics, () => {
+    isWoken = true;
+  });
+  harness.raiseLevel();
+  expect([isWoken, read().value[0].HasNoAddress, read().index > before.index]).toEqual([true, true, true]);
+});

@@ -177,7 +177,7 @@ export function isAddressless({ Address, Port }: Service): boolean {
 }
 
 /** `HealthEntry.HasNoAddress` changes when such a service starts or ceases to float, although its entry does not. */
-function touchAddressless(change: Change, { id, node, parts: [main] }: FloatingRecord): void {
+export function touchAddressless(change: Change, { id, node, parts: [main] }: FloatingRecord): void {
   if (main === undefined || !isAddressless(main.service) || clusterLevel(change.tables) < 11) return;
   const instance = change.tables.instances.get(compoundKey(nameKey(node), nameKey(id)));
   if (instance === undefined) return;
