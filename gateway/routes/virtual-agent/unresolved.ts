@@ -36,8 +36,8 @@ const MAX_TRIED = 16;
 /** An agent then denies having an instance that may be another host's. */
 export const asSearch = derivedHeaders((headers) => [...headers, SEARCH_HEADER, '1']);
 const asGuess = derivedHeaders((headers) => [...headers, SEARCH_HEADER, GUESSED_ID]);
-/** Every search waits for the silent agents' attempts at a derived ID, although few callers have one. */
-const DERIVED_TIMEOUT_MS = 500;
+/** Every search waits for the silent agents' attempts at a derived ID, although few callers have one. An agent may spend 1 s on the token. */
+const DERIVED_TIMEOUT_MS = 1250;
 
 /**
  * For heartbeats and reads, which change nothing for good.
