@@ -88,6 +88,7 @@ function unlessFailedRequest(error: Error): Error {
   return error;
 }
 
+const ANY_AUTHOR = 'The token may not select by author, so this includes any change of others in between.';
 const HIDDEN_BY_ACLS = 'Objects that the token cannot read are not listed, and will not be restored.';
 
 /**
@@ -117,8 +118,14 @@ async function readPlan(call: CallApi, query: URLSearchParams, isLocal: boolean)
     return undefined;
   });
   // A token may see who changed its own objects, but needs `acl:read` to select by another author.
-  if (found === undefined)
-    return readPlan(call, new URLSearchParams([...query].filter(([name]) => name !== 'author')), isLocal);
+  if (found === undefined) {
+    const plan = await readPlan(
+      call,
+      new URLSearchParams([...query].filter(([name]) => name !== 'author')),
+      isLocal,
+    );
+    return { ...plan, warnings: [ANY_AUTHOR, ...plan.warnings] };
+  }
   const { candidates, warnings } = found;
   const [ids, prefix] = [query.getAll('id'), query.get('prefix') ?? ''];
   const named = candidates.filter(

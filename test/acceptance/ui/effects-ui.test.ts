@@ -180,7 +180,7 @@ test("undoing all of a person's changes spares another's", async () => {
   await open(`timeline?key=${key}`);
   await page.press('Review or undo');
   await page.press('All together');
-  await shows('This is all of them');
+  await shows('This is all that can be undone together');
   await inspectScreen(page, 'undo-together');
   expect.soft(await page.evaluate(TEXT)).toContain('by Bob');
   await page.press('Undo');
