@@ -23,7 +23,14 @@ export const REVERTS: readonly Revert[] = [
     name: 'takeover',
     caughtBy: /^status of register p\d by rival.*got 200/,
     skip: 1,
-    edits: [edit(NEEDS, '...facts.placedServices(service.ID)', '')],
+    edits: [
+      edit(NEEDS, '...facts.placedServices(service.ID)', ''),
+      edit(
+        'node/server/virtual-agent/copies.ts',
+        "authorizationError(caller, [takingId('service', holder)])",
+        'undefined',
+      ),
+    ],
   },
   {
     name: 'racing-takeover',
