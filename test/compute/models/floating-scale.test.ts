@@ -23,7 +23,7 @@ async function register(cluster, ids, checkOf) {
 /** Simulated HTTP cannot stream large responses. */
 async function read(cluster, endpoint, args) {
   const options = { datacenter: '', token: MANAGEMENT, consistency: 'default' };
-  return [...(await cluster.agent('server1').server.read(endpoint, args, options)).value];
+  return (await cluster.agent('server1').server.read(endpoint, args, options)).value;
 }
 
 async function countsBy(cluster, field) {
