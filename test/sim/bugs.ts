@@ -261,7 +261,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a gateway reports that nothing was changed after losing the response to an idempotent write',
     caughtBy: /false denial/,
-    from: 55,
+    from: 9,
     within: 60,
     edits: [
       {

@@ -161,7 +161,8 @@ async function allServersWiped(site: Site, seed: number): Promise<void> {
   const remedy = (['disks', 'none', 'reclaim', 'restore'] as const)[seed % 4];
   const deployment = await site.deploy('', remedy !== 'none');
   const { servers, clients } = deployment;
-  const gateway = await site.gateway(servers);
+  // A gateway looks for an orphan only at agents that may see the caller's token.
+  const gateway = await site.gateway(remedy === 'reclaim' ? [...servers, ...clients] : servers);
   const SecretID = '00000000-0000-4000-8000-000000000200';
   if (remedy !== 'none')
     await site.json(gateway, 'acl/token', { SecretID, ServiceIdentities: [{ ServiceName: 'web' }] });
