@@ -92,7 +92,11 @@ test.skipIf(prometheusProgram === undefined || !hasTool('curl'))(
 
     await loseDisks(cluster);
     await cluster.waitUntilReady();
-    await expect.poll(listed).toEqual(['early 1', 'late 1', 'retired 1']);
+    // The agents have never seen the callers' tokens.
+    await eventually(() =>
+      cluster.clients.some(({ process }) => process.output().includes('services reclaim')),
+    );
+    expect(await listed()).toEqual([]);
     await eventually(async () => {
       await cli('services', 'reclaim');
       return (await listed()).length === 5;
@@ -154,9 +158,10 @@ test("a drill's client agent brings its saved services to production only on req
   const [[server], [client]] = [production.servers, lab.clients];
   const app = { SecretID: randomUUID(), ServiceIdentities: [{ ServiceName: 'web' }] };
   for (const cluster of [production, lab]) await cluster.call(cluster.servers[0], 'acl/token', app);
-  await lab.fetch(lab.firstGateway, 'agent/service/register', {
+  // The leader places nothing on an agent without a token, and passes no caller's token on.
+  await lab.fetch(client, 'agent/service/register', {
     method: 'PUT',
-    headers: { 'X-Consul-Token': app.SecretID },
+    headers: { 'X-Consul-Token': app.SecretID, 'X-Proconsul-Floating': '1' },
     body: JSON.stringify({ Name: 'web' }),
   });
   const file = join(client.dataDir, 'orphaned-services');
