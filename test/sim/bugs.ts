@@ -400,6 +400,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a gateway coalesces a read with one that started earlier',
     caughtBy: /linearizability|read order|watch/,
+    from: 139,
     within: 100,
     edits: [
       SLOW_GATEWAY_RESPONSES,
