@@ -84,7 +84,15 @@ export const REVERTS: readonly Revert[] = [
     name: 'unrunnable-check-passes',
     caughtBy: /^script check/,
     skip: 0,
-    edits: [edit('node/agent/floating/apply-placement.ts', "{ Status: 'critical', Output: problem }", '{}')],
+    edits: [
+      edit('node/agent/floating/apply-placement.ts', "{ Status: 'critical', Output: problem }", '{}'),
+      // Otherwise the leader soon moves the service back to the agent that runs scripts.
+      edit(
+        'node/server/leader/floating/hosts.ts',
+        'const order = destinations(record, pin, hosts);',
+        'const order = [];',
+      ),
+    ],
   },
   {
     name: 'ownerless-sessions',
