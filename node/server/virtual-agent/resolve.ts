@@ -74,14 +74,12 @@ export function resolve(question: Question, all: readonly Copy[]): Resolution {
   );
   const [floating] = inState(held, 'floating');
   const agents = inState(held, 'live');
+  const named = all.filter((copy) => copy.id === id);
+  const visible =
+    held.length > 0 ? held : inState(named, 'floating', 'live').filter((copy) => copy.isVisible);
   const error =
-    (held.length === 0
-      ? withoutOwnCopy(
-          question,
-          all.filter((copy) => copy.id === id),
-        )
-      : ambiguity(question, held, own)) ??
-    (isNomadsOwn(question, held) ? unknownNomadId(question.kind, id) : undefined) ??
+    (isNomadsOwn(question, visible) ? unknownNomadId(question.kind, id) : undefined) ??
+    (held.length === 0 ? withoutOwnCopy(question, named) : ambiguity(question, held, own)) ??
     takenCheck(question, agents.length > 0) ??
     erasedAddress(question, floating);
   if (error !== undefined) return { kind: 'refused', error };
@@ -152,7 +150,7 @@ function withoutOwnCopy(question: Question, all: readonly Copy[]): ConsulError |
 
 function ambiguity(question: Question, held: readonly Copy[], own: readonly Copy[]): ConsulError | undefined {
   const { action, id, kind } = question;
-  if (action === 'read' || isNomadsOwn(question, held)) return undefined;
+  if (action === 'read') return undefined;
   // A registration says which instance it means, and a heartbeat is soon repeated.
   const absent = action === 'register' || action === 'heartbeat' ? [] : rivalsIn(question, own);
   const rivals = absent.filter((copy) => !held.some((each) => isSameInstance(each, copy)));

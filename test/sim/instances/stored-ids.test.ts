@@ -243,3 +243,11 @@ test('a second host does not replace an instance that 0.11.0 has stored without 
     await register(B, { ID: 'a-web-80' });
     expect(await instances()).toEqual({ 'a-web-80': A, [`a-web-80@${B}`]: B });
   }));
+
+test("Nomad's own instance is unknown also to a token that may only read it", () =>
+  run(async ({ cluster, from, ok, tokenWith }) => {
+    await ok(A, 'agent/service/register', { via: 'client2', body: { Name: 'a-web', ID: '_nomad-task-1' } });
+    const token = await tokenWith('service_prefix "a-" { policy = "read" }');
+    await cluster.sleep(2000);
+    expect((await from(A, 'agent/service/deregister/_nomad-task-1', { token })).status).toBe(404);
+  }));
