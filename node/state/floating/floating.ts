@@ -318,7 +318,9 @@ export function assignFloating(change: Change, moves: readonly FloatingMove[]): 
     const parts = currentParts(tables, before);
     if (parts.some((part) => isTaken(tables, nodeKey, part))) continue;
     const node = nodeName(tables, move.node);
-    const record = { ...before, node, generation: index, since: index, parts };
+    // The heartbeats may take another gateway than the registration did, which the leader knows.
+    const { gateway: _, ...kept } = before;
+    const record = { ...kept, node, generation: index, since: index, parts };
     place(change, withImpliedAddress(tables, record, before), before);
     moved.push(before.id);
   }
