@@ -101,7 +101,9 @@ async function createSite(overrides: object = {}) {
         const ID = readFileSync(join(dataDir(machine), 'node-id'), 'utf8').trim();
         expect(Node).toMatchObject({ ID, Address: addressOf(machine) });
         expect(Services).toHaveProperty(`local${machine}`);
-        return call(machine, 'PUT', 'agent/service/register', { Name: 'web', Check: { TTL: '1h' } });
+        await call(machine, 'PUT', 'agent/service/register', { Name: 'web', Check: { TTL: '1h' } });
+        // Until gossip has admitted this agent, the leader leaves the service with another.
+        return call(machine, 'GET', 'agent/service/web');
       }, `machine ${machine} to be the client`);
       for (const [verb, count] of [
         ['fail', 0],
