@@ -180,7 +180,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   bug('isolated-agent-keeps-services', 6, /still in discovery/, `${LEADER}/hosts.ts`, ' && !isIsolated', ''),
   {
     name: 'isolated-agent-swallows-heartbeats',
-    seed: 6,
+    seed: 40,
     caughtBy: /healthy \S+ttl\d is failing/,
     edits: [
       { file: RELAY, find: ' || headerOf(direct.headers, ISOLATED_HEADER) !== undefined', replace: '' },
@@ -220,7 +220,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'admits(checkId, truncated, source))',
     'admits(checkId, truncated, source) || true)',
   ),
-  bug('hung-gateway-restores', 129, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
+  bug('hung-gateway-restores', 1234, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
   bug(
     'deferred-heartbeat-lost',
     9,

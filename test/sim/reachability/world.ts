@@ -140,6 +140,9 @@ export async function runReachability(
       (kind, at) => new Instance(`${kind}-${seed}-ttl${at}`, kind, true),
     ),
   ];
+  // A gateway sends no heartbeat to an unlisted agent, so it can neither miss such a link nor fall back on it.
+  const cutsGateways = theme.lanes.flat().some((fault) => fault === cutGateways || fault === cornerGateway);
+  const listsClients = cutsGateways || Math.floor(seed / THEMES.length) % 2 === 0;
   let running: SecuredCluster;
   const oracle = new Oracle(instances, () => running.nowMs, resumeTtlOnListen);
   const targetOf = (check: CheckDefinition) =>
@@ -166,7 +169,7 @@ export async function runReachability(
       );
     },
     log,
-    { seed, hasSecondGateway: true, probe, connection, agentSettings: { resumeTtlOnListen } },
+    { seed, hasSecondGateway: true, listsClients, probe, connection, agentSettings: { resumeTtlOnListen } },
   );
   return { violations: oracle.violations, moves: oracle.moves };
 }

@@ -71,6 +71,8 @@ export interface Call {
 export interface ClusterOptions {
   readonly seed?: number;
   readonly hasSecondGateway?: boolean;
+  /** The gateways' `GATEWAY_NODES` has the client agents too, so that they may get callers' tokens. */
+  readonly listsClients?: boolean;
   readonly gatewaySettings?: Readonly<Record<string, string>>;
   readonly agentSettings?: Partial<Config>;
   /** Lets agents keep their own services and checks across a restart. */
@@ -393,7 +395,7 @@ export class SecuredCluster {
     }
     await this.replace(...CLIENTS);
     await this.sleep(GOSSIP_MS);
-    const seeds = SERVERS.map((node) => this.agent(node).host);
+    const seeds = (this.#options.listsClients ? NODES : SERVERS).map((node) => this.agent(node).host);
     for (const name of this.#options.hasSecondGateway ? ['gateway', 'gateway2'] : ['gateway']) {
       const gateway = new Gateway(this.#newHost(name), this.#around, seeds);
       this.#gateways.set(name, gateway);
