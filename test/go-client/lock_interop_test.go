@@ -65,7 +65,7 @@ func handOverLock(t *testing.T, mode string) {
 		acquired <- lines.Text()
 	}()
 
-	waitForSession("Lock " + key)
+	waitForSession("Lock")
 	require.Never(t, func() bool { return len(acquired) > 0 }, 200*time.Millisecond, 10*time.Millisecond)
 	require.Equal(t, heldByGo, entry())
 	require.NoError(t, first.Unlock())
