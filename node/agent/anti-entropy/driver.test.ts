@@ -612,3 +612,13 @@ it('a renamed agent registers its services within seconds after the leader has r
   await env.clock.advanceAsync(5000);
   expect([...backend.services.keys()]).toEqual(['web']);
 });
+
+it("repairs a floating service's entry only under the generation of its placement", async () => {
+  const service = { ...BLANK_SERVICE, ...NO_INDEXES, ID: 'web', Service: 'web', Tags: [] };
+  const floating = { id: 'web', generation: 7, since: 7 };
+  state.setService({ service, token: '', source: 'api', isSidecar: false, floating });
+  sync.start();
+  await settle();
+  const registrations = backend.writes.map(({ args }) => args).filter((args) => args.Service?.ID === 'web');
+  expect(registrations).toMatchObject([{ Floating: { ServiceID: 'web', Generation: 7 } }]);
+});
