@@ -139,8 +139,11 @@ function isMaintenance(check: HealthCheck): boolean {
   return check.CheckID === id && recordSize(check, id) <= FREE_MAINTENANCE_BYTES;
 }
 
-/** A registration copies the current status and output of its checks into the placement, which is no growth. */
-function withoutHealth(record: FloatingRecord): FloatingRecord {
+/**
+ * A registration copies the current status and output of its checks into the placement, which is no growth. Nor are the
+ * leader's notes of its caller, its gateway and the renewed checks, which are bounded for each service.
+ */
+function withoutHealth({ gateway: _, origin: __, renewals: ___, ...record }: FloatingRecord): FloatingRecord {
   const parts = record.parts.map((part) => ({
     ...part,
     checks: part.checks
