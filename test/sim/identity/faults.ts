@@ -222,7 +222,14 @@ async function allServersWiped(site: Site, seed: number): Promise<void> {
     expected = [...expected.slice(0, 4), 'web5:81'];
     for (const client of clients) await site.json(client, 'agent/reclaim', '');
   }
-  if (remedy === 'restore') await restore(deployment, archive);
+  if (remedy === 'restore') {
+    await restore(deployment, archive);
+    // The agents lack the token with which the services that are newer than the backup were registered.
+    for (const client of clients)
+      await site.until('the orphans are reclaimed', () =>
+        site.json(client, 'agent/reclaim', '').then(() => true),
+      );
+  }
   if (remedy === 'disks') {
     site.kill(...servers);
     for (const [server, data] of disks) server.data = data;
