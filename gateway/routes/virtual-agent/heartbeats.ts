@@ -49,7 +49,7 @@ const LOOKUP_RETRY_MS = 2000;
 /** A silent leader must not use up a short TTL. */
 const LOOKUP_LIMIT_MS = 1000;
 /** The `namedMs` of a route that was found without the servers. It serves until there is a leader to ask. */
-const NEVER = Number.NEGATIVE_INFINITY;
+const FOUND_BY_SEARCH = Number.NEGATIVE_INFINITY;
 const INTERNAL: ReadonlySet<string> = new Set([PLACED_HEADER]);
 
 const withoutGeneration = derivedHeaders((headers) => [...headers, GENERATION_HEADER, '0']);
@@ -140,7 +140,7 @@ export class Heartbeats {
     );
     if (node === undefined) return response.status === 503 ? this.#undetermined(subject) : response;
     if (response.status === 200)
-      this.#remember(key, { node, deaths: node.deaths, generation: undefined, id, namedMs: NEVER });
+      this.#remember(key, { node, deaths: node.deaths, generation: undefined, id, namedMs: FOUND_BY_SEARCH });
     return response;
   }
 
@@ -218,7 +218,7 @@ export class Heartbeats {
     try {
       return await this.#context.sendTo(node, {
         ...request,
-        headers: route.namedMs === NEVER ? asSearch(headers) : headers,
+        headers: route.namedMs === FOUND_BY_SEARCH ? asSearch(headers) : headers,
       });
     } catch (error) {
       if (error instanceof ConsulError && error.applied === 'no' && error.code !== 'rate-limited')
@@ -253,7 +253,7 @@ function keyOf(request: PoolRequest, { id, kind }: Subject): string {
 }
 
 function isAgentLocal({ generation, namedMs }: Route): boolean {
-  return generation === undefined && namedMs !== NEVER;
+  return generation === undefined && namedMs !== FOUND_BY_SEARCH;
 }
 
 /** @param request for `/v1/agent/KIND/VERB/ID`, with or without a query */

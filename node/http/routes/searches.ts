@@ -25,7 +25,7 @@ export function refuseOtherHosts(request: HttpRequest, kind: ItemKind, id: strin
 }
 
 /**
- * A derived ID names one instance, whoever uses it. It has the `@ADDRESS` of the instance's own ID, or ends in `@ID` for a
+ * A derived ID identifies one instance for every caller. It has the `@ADDRESS` of the instance's own ID, or ends in `@ID` for a
  * check of the first host. The service's name may contain an `@` too.
  */
 function isDerived(id: string, { ID, Service: name }: Service): boolean {

@@ -104,7 +104,7 @@ export class StorageQuota {
     const checks = store.tables.checks.fork((check, key) =>
       isMaintenance(check) ? 0 : catalogSize(withoutStatus(check), key),
     );
-    const floating = store.tables.floating.fork((record, key) => recordSize(withoutHealth(record), key));
+    const floating = store.tables.floating.fork((record, key) => recordSize(countedPlacement(record), key));
     // Whether a new check counts as growth is decided by `checks` alone.
     const nodesByCheckId = store.tables.nodesByCheckId.fork(() => 0);
     const trial = new Store({ ...snapshotOf(store.tables), checks, nodesByCheckId, floating });
@@ -143,7 +143,12 @@ function isMaintenance(check: HealthCheck): boolean {
  * A registration copies the current status and output of its checks into the placement, which is no growth. Nor are the
  * leader's notes of its caller, its gateway and the renewed checks, which are bounded for each service.
  */
-function withoutHealth({ gateway: _, origin: __, renewals: ___, ...record }: FloatingRecord): FloatingRecord {
+function countedPlacement({
+  gateway: _,
+  origin: __,
+  renewals: ___,
+  ...record
+}: FloatingRecord): FloatingRecord {
   const parts = record.parts.map((part) => ({
     ...part,
     checks: part.checks

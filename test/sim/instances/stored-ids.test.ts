@@ -1,4 +1,4 @@
-/** What refers to an instance by a shared ID, and what happens to stored IDs when instances move. */
+/** Sessions and alias checks that name a shared ID, and the stored IDs of instances that move. */
 
 import { expect, test } from 'vitest';
 import { SecuredCluster } from '../secured/cluster.ts';
