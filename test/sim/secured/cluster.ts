@@ -289,8 +289,8 @@ export class SecuredCluster {
   }
 
   /** Starts a gateway that has ended again. */
-  restartGateway(name: string, settings = this.#options.gatewaySettings): void {
-    this.gateway(name).boot({ GATEWAY_TOKEN, ...settings });
+  restartGateway(name: string, settings = this.#options.gatewaySettings, isLongRunning = true): void {
+    this.gateway(name).boot({ GATEWAY_TOKEN, ...settings }, isLongRunning);
     announceRestart(this.gateway(name).host, this.#around);
   }
 

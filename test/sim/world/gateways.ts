@@ -76,7 +76,8 @@ export class Gateway implements RawAccess {
     return this.host.name;
   }
 
-  boot(variables = this.#variables): void {
+  /** @param isLongRunning false for a Worker, which does nothing between requests */
+  boot(variables = this.#variables, isLongRunning = true): void {
     const env = this.host.boot();
     const nodes = this.#agents.map(({ ip }) => `http://${ip}:${HTTP_PORT}`).join(',');
     const services = createServices({
@@ -84,12 +85,13 @@ export class Gateway implements RawAccess {
       name: this.name,
       transport: this.#context.http.transportOf(this.host),
       sharedState: createMemoryState(1_000_000, () => env.clock.monotonicMs()),
-      isLongRunning: true,
+      isLongRunning,
       env,
       logger: logOf(this.host, 'gateway', this.#context),
     });
     this.#app = createApp(services);
     this.#drain = services.drain;
+    if (!isLongRunning) return;
     // Consumer reports run only in the scenarios that ask for them.
     if (variables.GATEWAY_CONSUMER_REPORT_INTERVAL === undefined) services.poller.start();
     else services.start();
