@@ -112,7 +112,7 @@ export class Heartbeats {
     const ask = () => (poller.isOutage() ? undefined : this.#ask(request, subject, key, {}));
     const response =
       (await ask()) ??
-      (route !== undefined && !isUsable ? await this.#deliver(request, route) : undefined) ??
+      (route !== undefined && !isUsable ? unlessUnknown(await this.#deliver(request, route)) : undefined) ??
       // If the leader has been lost meanwhile, any server responds now.
       (!wasDegraded && poller.isDegraded() ? await ask() : undefined);
     if (response !== undefined) return response;
@@ -250,6 +250,11 @@ export class Heartbeats {
 function keyOf(request: PoolRequest, { id, kind }: Subject): string {
   const token = tokenOf(request.target, request.headers);
   return `${kind} ${callerOf(request)} ${token.length} ${token}${id}`;
+}
+
+/** An agent also denies having a check that another host has taken over. Only the servers can say that an ID is unknown. */
+function unlessUnknown(response: UpstreamResponse | undefined): UpstreamResponse | undefined {
+  return response?.status === 404 ? undefined : response;
 }
 
 function isAgentLocal({ generation, namedMs }: Route): boolean {
