@@ -134,6 +134,8 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     checks: () => local.checks(),
     isFloating: (serviceId) => local.isFloating(serviceId),
     sharingInstance: (kind, id) => local.sharingInstance(kind, id),
+    recentCallers: (checkId) => local.recentCallers(checkId),
+    predecessors: (checkId, generation) => local.predecessors(checkId, generation),
     ownDefinition: (serviceId) => local.ownDefinition(serviceId),
     previousRelease: previousRelease({
       ...local.previousRelease,

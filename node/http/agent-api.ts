@@ -152,6 +152,14 @@ export interface LocalOperations {
   isFloating(serviceId: string): boolean;
   /** The floating service that has this service, sidecar or check, if hosts share its ID or the check's. */
   sharingInstance(kind: ItemKind, id: string): Service | undefined;
+  /** The addresses that have lately sent heartbeats to an agent-local or shared check, or registered an agent-local one. */
+  recentCallers(checkId: string): readonly string[];
+  /**
+   * The hosts whose heartbeats do not count, because the check's floating service has replaced their instances.
+   *
+   * @param generation that of the placement by which a server has resolved the heartbeat, or 0. If it is current, the server has decided.
+   */
+  predecessors(checkId: string, generation: number): readonly string[];
   /** Undefined for an unknown or floating service, and for a sidecar. */
   ownDefinition(serviceId: string): InstanceDefinition | undefined;
   /** Calls back once when this local service changes or is removed. @returns a cancel function */

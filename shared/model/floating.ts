@@ -179,6 +179,14 @@ export const PlacedService = struct(
       bool('Another host may have succeeded it, so it is removed once it has long been critical.'),
     ),
     sharedChecks: optional(listOf(text(), 'The IDs of its checks that other services have asked for too.')),
+    predecessors: optional(
+      listOf(
+        struct('A host whose instance it has replaced, and whose heartbeats do not count until that time.', {
+          address: text(),
+          untilMs: int(),
+        }),
+      ),
+    ),
   },
 );
 export type PlacedService = Static<typeof PlacedService>;

@@ -44,13 +44,14 @@ export function isOrphan(placement: LocalPlacement | undefined): boolean {
  */
 export function applyPlacement(options: PlacementOptions, placed: PlacedService): void {
   const { registry } = options;
-  const { id, generation, since, sharesId, sharedChecks } = placed;
+  const { id, generation, since, sharesId, sharedChecks, predecessors } = placed;
   const floating: LocalPlacement = {
     id,
     generation,
     since,
     ...(sharesId && { sharesId }),
     ...(sharedChecks && { sharedChecks }),
+    ...(predecessors && { predecessors }),
   };
   const applied = registry.state.placement(id)?.generation ?? generation;
   for (const { checkId, index } of placed.renewals ?? [])

@@ -8,10 +8,11 @@ import { targetOf } from '../../../shared/instances/check-targets.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import type { ItemKind } from '../../../shared/model/final-removals.ts';
-import type { PlacementTotals } from '../../../shared/model/floating.ts';
+import type { PlacedService, PlacementTotals } from '../../../shared/model/floating.ts';
 import { maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { PendingCallers } from './pending-callers.ts';
+import { RecentCallers } from './recent-callers.ts';
 import { isSameService } from './same.ts';
 import { UnsyncedItems } from './unsynced.ts';
 
@@ -42,6 +43,12 @@ export interface LocalPlacement {
   readonly since: number;
   readonly sharesId?: boolean;
   readonly sharedChecks?: readonly string[];
+  readonly predecessors?: PlacedService['predecessors'];
+}
+
+/** Whether hosts share the ID of the placement's service, or of this check. */
+export function isShared({ sharedChecks, sharesId }: LocalPlacement, kind: ItemKind, id: string): boolean {
+  return sharesId === true || (kind === 'check' && sharedChecks?.includes(id) === true);
 }
 
 export interface CheckRecord {
@@ -118,6 +125,7 @@ export class LocalState {
   readonly reaped = new LruCache<string, true>(MAX_REAPED);
   readonly unsynced = new UnsyncedItems();
   readonly callers = new PendingCallers();
+  readonly recentCallers = new RecentCallers();
   readonly #services = new Map<string, Service>();
   readonly #checks = new Map<string, HealthCheck>();
   readonly #serviceRecords = new Map<string, ServiceRecord>();
@@ -280,6 +288,7 @@ export class LocalState {
       this.#checks.delete(checkId);
       this.#checkSpellings.delete(checkId);
       this.#checkRecords.delete(checkId);
+      this.recentCallers.forget(checkId);
     }
     this.#checkIds.delete(id);
     this.#emit({ kind: 'service-removed', id, checkIds, isKnown, callerToken });
@@ -308,6 +317,7 @@ export class LocalState {
     if (record === undefined) return false;
     const serviceId = record.check.ServiceID;
     this.#checkRecords.delete(id);
+    this.recentCallers.forget(id);
     this.#checks.delete(id);
     this.#checkSpellings.delete(id);
     this.#unlink(id, serviceId);

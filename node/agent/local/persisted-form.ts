@@ -5,7 +5,16 @@
 
 import { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { CheckDefinition, type DefinitionSource } from '../../../shared/model/definitions.ts';
-import { bool, int, orNull, type Schema, struct, text } from '../../../shared/model/schema.ts';
+import {
+  bool,
+  int,
+  listOf,
+  optional,
+  orNull,
+  type Schema,
+  struct,
+  text,
+} from '../../../shared/model/schema.ts';
 import { GoJsonError, readJson } from '../../lib/go-json.ts';
 import type { CheckRecord, ServiceRecord } from './local-state.ts';
 
@@ -26,7 +35,13 @@ const CheckFile = struct('', {
   Source: text('', { default: 'remote' }),
   IsUnsynced: bool(),
 });
-const TtlStateFile = struct('', { CheckID: text(), Output: text(), Status: text(), Expires: int() });
+const TtlStateFile = struct('', {
+  CheckID: text(),
+  Output: text(),
+  Status: text(),
+  Expires: int(),
+  Callers: optional(listOf(text())),
+});
 
 /** The status and output of a TTL check, valid until `expiresAtS` (Unix seconds). */
 export interface TtlState {
@@ -34,6 +49,8 @@ export interface TtlState {
   readonly output: string;
   readonly status: string;
   readonly expiresAtS: number;
+  /** See `RecentCallers`. Consul's files have none. */
+  readonly callers?: readonly string[];
 }
 
 /** A persisted file cannot be decoded. */
@@ -99,15 +116,27 @@ export function decodeCheck(file: string): CheckRecord {
   };
 }
 
-export function encodeTtlState({ checkId, output, status, expiresAtS }: TtlState): string {
-  return JSON.stringify({ CheckID: checkId, Output: output, Status: status, Expires: expiresAtS });
+export function encodeTtlState({ checkId, output, status, expiresAtS, callers = [] }: TtlState): string {
+  return JSON.stringify({
+    CheckID: checkId,
+    Output: output,
+    Status: status,
+    Expires: expiresAtS,
+    ...(callers.length > 0 && { Callers: callers }),
+  });
 }
 
 /** @throws DamagedFileError */
 export function decodeTtlState(file: string): TtlState {
-  const { CheckID, Output, Status, Expires } = read(file, TtlStateFile);
+  const { CheckID, Output, Status, Expires, Callers } = read(file, TtlStateFile);
   if (Status === '') throw new DamagedFileError('Status is missing');
-  return { checkId: CheckID, output: Output, status: Status, expiresAtS: Expires };
+  return {
+    checkId: CheckID,
+    output: Output,
+    status: Status,
+    expiresAtS: Expires,
+    ...(Callers && { callers: Callers }),
+  };
 }
 
 const SOURCES: Readonly<Record<DefinitionSource, string>> = { file: 'local', api: 'remote' };

@@ -449,7 +449,7 @@ it('a heartbeat replaces a TTL state that was saved while the clock was ahead', 
   const persistence = createPersistence(dataDir, env.clock, silentLogger);
   for (const stepMs of [3_600_000, -3_600_000]) {
     env.clock.jump(stepMs);
-    persistence.saveTtlState('beat', 'passing', '', 10_000);
+    persistence.saveTtlState('beat', 'passing', '', 10_000, { of: () => [] });
   }
   await persistence.close();
   const { ttlStates } = await persistence.load();

@@ -20,6 +20,7 @@ import {
   encodeTtlState,
   type TtlState,
 } from './persisted-form.ts';
+import type { RecentCallers } from './recent-callers.ts';
 
 export interface Persistence {
   /** Each resolves when it is on disk and rejects with the file system's error. */
@@ -32,7 +33,13 @@ export interface Persistence {
    * Writes in the background and logs failures. Skipped if the stored state is the same and has over half its
    * TTL left.
    */
-  saveTtlState(checkId: string, status: string, output: string, ttlMs: number): void;
+  saveTtlState(
+    checkId: string,
+    status: string,
+    output: string,
+    ttlMs: number,
+    recent: Pick<RecentCallers, 'of'>,
+  ): void;
   load(): Promise<Persisted>;
   /** Resolves when everything is written. */
   close(): Promise<void>;
@@ -130,14 +137,15 @@ export function createPersistence(
       written.delete(id);
       await Promise.all([files.remove(checkPath(id)), files.remove(statePath(id))]);
     },
-    saveTtlState(checkId, status, output, ttlMs) {
+    saveTtlState(checkId, status, output, ttlMs, recent) {
       const nowMs = clock.nowMs();
       const before = written.get(checkId);
       const isSame = before?.status === status && before.output === output;
       const leftMs = (before?.expiresAtS ?? 0) * 1000 - nowMs;
       // More than the TTL is left after the clock has been set back.
       if (isSame && leftMs > ttlMs / 2 && leftMs <= ttlMs) return;
-      const state = { checkId, status, output, expiresAtS: Math.floor((nowMs + ttlMs) / 1000) };
+      const expiresAtS = Math.floor((nowMs + ttlMs) / 1000);
+      const state = { checkId, status, output, expiresAtS, callers: recent.of(checkId) };
       written.set(checkId, state);
       // No fsync: heartbeats are frequent, and the next one restores any state lost in a crash.
       const path = statePath(checkId);

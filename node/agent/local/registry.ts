@@ -94,7 +94,13 @@ export class Registry {
     const result = { status, output: truncated };
     if (admits(result)) this.report(checkId, result);
     if (this.state.serviceOfCheck(checkId)?.floating === undefined)
-      this.persistence.saveTtlState(checkId, status, truncated, definition.TTL / NS_PER_MS);
+      this.persistence.saveTtlState(
+        checkId,
+        status,
+        truncated,
+        definition.TTL / NS_PER_MS,
+        this.state.recentCallers,
+      );
   }
 
   prepareContext(): PrepareContext {
@@ -196,6 +202,8 @@ export class Registry {
     const { CheckID: id, Output, Status } = record.check;
     const hasRunElsewhere = this.state.check(id) === undefined && Output !== '';
     this.state.setCheck(record, isKnown);
+    // The new generation may be another host's.
+    this.state.recentCallers.forget(id);
     if (!restarts) return;
     if (record.definition === undefined) this.runner.stop(id);
     else this.runner.start(id, record.definition, hasRunElsewhere ? Status : undefined);
@@ -317,6 +325,8 @@ export class Registry {
     const placeholders = placeholdersFor(persisted.damagedChecks, new Map(this.state.serviceRecords()));
     this.state.unlabelledCheckFiles.push(...filesWithoutPlaceholder(persisted.damagedChecks, placeholders));
     for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
+    for (const { callers = [], checkId } of persisted.ttlStates.values())
+      if (this.state.check(checkId)) for (const each of callers) this.state.recentCallers.add(checkId, each);
   }
 
   #restoreCheck({ isUnsynced, ...record }: CheckRecord, persisted: Persisted): void {

@@ -44,6 +44,7 @@ export function createCheckRegistrar(given: RegistrarOptions): CheckRegistrar {
     }
     const isNew = registry.state.check(id) === undefined;
     registry.applyCheck(built, options.source, undefined);
+    if (built.check.Type === 'ttl') registry.state.recentCallers.add(id, caller.address);
     registry.state.unsynced.add('check', id);
     const pushed = push(caller, [], [id]);
     await saved(registry.saveChecks([id]), () => {

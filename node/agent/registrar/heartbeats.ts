@@ -7,6 +7,7 @@ import { floatingRecheck } from '../../rpc/endpoints.ts';
 import type { HeartbeatSource, HoldEvent } from '../../rpc/floating-messages.ts';
 import type { FloatingHealth } from '../floating/floating-health.ts';
 import { isPlaceholder } from '../local/damaged-checks.ts';
+import { isShared } from '../local/local-state.ts';
 import type { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 import type { LocalAgent } from './types.ts';
@@ -33,6 +34,9 @@ export function createHeartbeats(
     if (health.heartbeats.wasRelayed(checkId, caller.requestId)) return;
     if (health.heartbeats.isReleased(checkId)) return relayTtl(caller, checkId, status, output, '', source);
     registry.state.setUpdateToken(checkId, caller.token);
+    const placement = registry.state.service(record.check.ServiceID)?.floating;
+    if (placement === undefined || isShared(placement, 'check', checkId))
+      registry.state.recentCallers.add(checkId, caller.address);
     health.heartbeats.apply(checkId, { status, output }, source);
   }
 

@@ -11,6 +11,7 @@ import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { FloatingHealth } from '../floating/floating-health.ts';
 import { gatewayReports } from '../floating/gateway-reports.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
+import { isShared } from '../local/local-state.ts';
 import { ownDefinition } from '../local/own-definition.ts';
 import { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
@@ -115,8 +116,14 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       const placement = state.service(
         kind === 'service' ? id : (state.check(id)?.check.ServiceID ?? ''),
       )?.floating;
-      const isShared = placement?.sharesId || (kind === 'check' && placement?.sharedChecks?.includes(id));
-      return placement && isShared ? state.services().get(placement.id) : undefined;
+      return placement && isShared(placement, kind, id) ? state.services().get(placement.id) : undefined;
+    },
+    recentCallers: (checkId) => state.recentCallers.of(checkId),
+    predecessors(checkId, generation) {
+      const placement = state.serviceOfCheck(checkId)?.floating;
+      if (placement?.predecessors === undefined || generation >= placement.generation) return [];
+      const nowMs = env.clock.nowMs();
+      return placement.predecessors.flatMap(({ address, untilMs }) => (nowMs < untilMs ? address : []));
     },
     ...createHeartbeats(registry, health, options),
     reportGateway,

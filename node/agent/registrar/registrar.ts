@@ -80,6 +80,7 @@ export function createRegistrar(given: RegistrarOptions): Registrar {
       serviceIds.push(part.service.ID);
       saves.push(...registry.saveService(part));
       for (const { check } of part.checks) {
+        if (check.Type === 'ttl') registry.state.recentCallers.add(check.CheckID, caller.address);
         registry.state.unsynced.add('check', check.CheckID);
         checkIds.push(check.CheckID);
         unwanted.delete(check.CheckID);

@@ -24,7 +24,7 @@ import {
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
-import { refuseOtherHosts } from './searches.ts';
+import { refuseOtherHosts, refuseOthersHeartbeat } from './searches.ts';
 import { isVirtual, locate, replyOf, writeAtLeader, writeFloating } from './virtual-agent.ts';
 import { allChecks } from './virtual-agent-reads.ts';
 
@@ -114,7 +114,7 @@ async function report(
     return done(agent.relayTtl(await agentCaller(request), id, status, output, unreachable, source));
   await awaitPlacement(request, 'check', id);
   const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, id));
-  refuseOtherHosts(request, 'check', id);
+  refuseOthersHeartbeat(request, id);
   const before = agent.checks().get(id);
   await agent.updateTtl(caller, id, status, output, source);
   if (agent.isIsolated(id)) return ISOLATED;

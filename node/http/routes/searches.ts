@@ -1,7 +1,12 @@
-/** Keeps a gateway's search for an ID, which no server has resolved, away from other hosts' instances. */
+/** Keeps a gateway's request for an ID that no server has just resolved away from other hosts' instances. */
 
-import { notFound } from '../../../shared/errors.ts';
-import { GUESSED_ID, SEARCH_HEADER, subjectOf } from '../../../shared/http/virtual-agent.ts';
+import { type ConsulError, notFound } from '../../../shared/errors.ts';
+import {
+  GENERATION_HEADER,
+  GUESSED_ID,
+  SEARCH_HEADER,
+  subjectOf,
+} from '../../../shared/http/virtual-agent.ts';
 import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
 import { machineAt } from '../../../shared/instances/machine-checks.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
@@ -9,6 +14,9 @@ import type { ItemKind } from '../../../shared/model/final-removals.ts';
 import { VIA } from '../../../shared/model/history.ts';
 import type { HttpRequest } from '../request.ts';
 import { agentOf } from './parts.ts';
+
+/** Heartbeats from so many other addresses have no fixed one, as from a serverless platform. */
+const CHANGING_ADDRESSES = 3;
 
 /**
  * Refuses a search that has found an instance whose ID hosts share, unless the caller is at its address.
@@ -19,9 +27,40 @@ export function refuseOtherHosts(request: HttpRequest, kind: ItemKind, id: strin
   const mark = request.header(SEARCH_HEADER);
   if (mark === undefined) return;
   const instance = agentOf(request).sharingInstance(kind, id);
-  if (instance === undefined || isAtCaller(request, instance)) return;
+  if (instance === undefined || isAt(callerOf(request), instance.Address)) return;
   if (mark !== GUESSED_ID && isDerived(id, instance)) return;
-  throw notFound(`Several hosts have the ${subjectOf({ kind, id })}, and this one may not be the caller's.`);
+  throw mayBeOthers(kind, id);
+}
+
+/**
+ * Refuses a predecessor's heartbeat, also on a remembered route, and a search for an agent-local or shared check that is
+ * not known to be the caller's.
+ *
+ * @throws ConsulError 404, on which the gateway asks the servers or tries the next agent
+ */
+export function refuseOthersHeartbeat(request: HttpRequest, id: string): void {
+  const mark = request.header(SEARCH_HEADER);
+  const generation = request.header(GENERATION_HEADER);
+  if (mark === undefined && generation === undefined) return;
+  const agent = agentOf(request);
+  const predecessors = agent.predecessors(id, Number(generation ?? 0));
+  if (predecessors.length > 0 && predecessors.includes(callerOf(request))) throw mayBeOthers('check', id);
+  const check = mark === undefined ? undefined : agent.checks().get(id);
+  if (check === undefined) return;
+  if (mark !== GUESSED_ID && agent.recentCallers(id).includes(callerOf(request))) return;
+  if (agent.isFloating(check.ServiceID)) refuseOtherHosts(request, 'check', id);
+  else if (!fitsOwnCheck(request, id, agent.services().get(check.ServiceID)?.Address))
+    throw mayBeOthers('check', id);
+}
+
+/** An agent does not know which IDs of its own checks other hosts have too. */
+function fitsOwnCheck(request: HttpRequest, id: string, given = ''): boolean {
+  const agent = agentOf(request);
+  const address = given === '' || isLocalAddress(given) ? agent.address() : given;
+  // A caller on loopback is at its gateway's address.
+  const caller = request.callerAddress.split(VIA).find((each) => !isLocalAddress(each));
+  if (caller === undefined || isAt(caller, address) || id.endsWith(`@${address}`)) return true;
+  return agent.recentCallers(id).filter((each) => !isAt(each, address)).length >= CHANGING_ADDRESSES;
 }
 
 /**
@@ -33,8 +72,16 @@ function isDerived(id: string, { ID, Service: name }: Service): boolean {
   return (at >= 0 && id.includes(ID.slice(at))) || id.endsWith(`@${ID}`);
 }
 
+function callerOf({ callerAddress }: HttpRequest): string {
+  return callerAddress.split(VIA)[0] ?? '';
+}
+
 /** A loopback address fits every host. */
-function isAtCaller({ callerAddress }: HttpRequest, { Address }: Service): boolean {
-  const machine = isLocalAddress(Address) ? undefined : machineAt(Address);
-  return machine !== undefined && machine === machineAt(callerAddress.split(VIA)[0] ?? '');
+function isAt(caller: string, address: string): boolean {
+  const machine = isLocalAddress(address) ? undefined : machineAt(address);
+  return machine !== undefined && machine === machineAt(caller);
+}
+
+function mayBeOthers(kind: ItemKind, id: string): ConsulError {
+  return notFound(`The ${subjectOf({ kind, id })} of this agent may be another host's.`);
 }

@@ -205,6 +205,14 @@ export class FakeAgent implements AgentApi {
     return undefined;
   }
 
+  recentCallers(): string[] {
+    return [];
+  }
+
+  predecessors(): string[] {
+    return [];
+  }
+
   isFloating(): boolean {
     return false;
   }

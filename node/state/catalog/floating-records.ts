@@ -358,7 +358,7 @@ export function placedServices(
 
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
-  const { id, node, generation, since, waits, renewals, gateway } = record;
+  const { id, node, generation, since, waits, renewals, gateway, origin } = record;
   const sharedChecks = sharedIdsOf(record, 'check');
   return {
     id,
@@ -371,6 +371,7 @@ export function placedService(tables: Tables, record: FloatingRecord): PlacedSer
     ...(gateway !== undefined && { gateway }),
     ...(sharesServiceId(record) && { sharesId: true }),
     ...(sharedChecks.length > 0 && { sharedChecks }),
+    ...(origin?.predecessors && { predecessors: [...origin.predecessors] }),
   };
 }
 
