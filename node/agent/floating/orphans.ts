@@ -73,9 +73,10 @@ export class Orphans {
   /** Makes an orphan of every floating service on this agent. */
   keepAll(): void {
     const { registry } = this.#options;
-    for (const { id } of [...registry.state.placements()]) {
+    for (const placement of [...registry.state.placements()]) {
+      const { id } = placement;
       this.#queue.add(id);
-      const floating = { id, generation: ORPHANED, since: ORPHANED };
+      const floating = { ...placement, generation: ORPHANED, since: ORPHANED };
       for (const record of this.#recordsOf(id)) registry.setFloatingService({ ...record, floating });
     }
     if (this.#queue.size === 0) return;

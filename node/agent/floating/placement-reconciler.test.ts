@@ -518,3 +518,14 @@ it("an instance that shares its ID keeps one check's longer delay, although anot
   await env.clock.advanceAsync(2 * 3_600_000);
   expect(catalog()).toEqual([]);
 });
+
+it("still knows that hosts share the ID of a lost cluster's service", async () => {
+  harness.raiseLevel();
+  await n1.previousRelease.place(CALLER, web(), FLOATING);
+  harness.apply(
+    decided({ drops: [], outcome: { warnings: [] }, shared: [{ serviceId: 'web', item: 'service web' }] }),
+  );
+  await settle();
+  n1.clusterReplaced();
+  expect(n1.sharingInstance('check', 'alive')?.ID).toBe('web');
+});
