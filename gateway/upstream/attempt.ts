@@ -1,12 +1,12 @@
 /** A single upstream attempt, with load accounting and health tracking for its agent. */
 
-import { interruptionPacer } from '../../shared/async/burst-pacer.ts';
+import { type BurstPacer, interruptionPacer } from '../../shared/async/burst-pacer.ts';
 import type { TokenBucket } from '../../shared/async/token-bucket.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { collect } from '../../shared/http/body.ts';
-import { ledger } from '../../shared/load/ledger.ts';
+import { type Charge, ledger } from '../../shared/load/ledger.ts';
 import type { Scheduler } from '../../shared/load/scheduler.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Counters } from '../counters.ts';
@@ -82,18 +82,6 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
   const { transport, pool, poller, settings, isLongRunning, clock, counters } = upstream;
   const health = healthRecorder(upstream);
   const pacer = interruptionPacer(clock);
-  // Workers cancel a request without running its callbacks, so there it leaves no count or callback in the pool.
-  const addLoad = (node: PoolNode, isBlocking: boolean): (() => void) => {
-    if (!isLongRunning) return NOOP;
-    const wait = isBlocking ? ledger.charge('wait', ledger.waitBytes) : undefined;
-    node.outstanding++;
-    node.blockingQueries += Number(isBlocking);
-    return () => {
-      node.outstanding--;
-      node.blockingQueries -= Number(isBlocking);
-      wait?.release();
-    };
-  };
   /** An agent at its limit is not ejected, because it still serves the connections that it has. */
   const throwIfRefused = async (node: PoolNode, given: UpstreamResponse): Promise<UpstreamResponse> => {
     const response = await withShortBody(given);
@@ -105,39 +93,32 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
     health.responded(node, undefined);
     return response;
   };
+  /** Apart from the dispatcher, so that a waiting request keeps no more than these arguments. */
+  const whenSettled = (pending: Promise<UpstreamResponse>, open: OpenAttempt, startedMs?: number) =>
+    pending.then(
+      (response) => {
+        const { node } = open.request;
+        if (response.status === 429) return throwIfRefused(node, response).finally(() => open.settle(false));
+        open.settle(!isBuffered(response));
+        health.responded(node, startedMs);
+        if (isBuffered(response)) return isFailure(response) ? noteLostLeadership(node, response) : response;
+        return { ...response, body: onStreamEnd(response.body, () => open.endLoad()) };
+      },
+      (error: unknown) => {
+        open.settle(false);
+        if (error instanceof UpstreamError) health.failed(open.request.node, error);
+        throw error;
+      },
+    );
   return (request) => {
-    const { node, kind, cancel, method, target, headers, requestId, digest, body } = request;
+    const { node, kind, method, target, headers, requestId, digest, body } = request;
     const isBlocking = isBlockingQuery(request);
     const startedMs = isQuickRead(request) ? clock.monotonicMs() : undefined;
     // A blocking query can take minutes, so it cannot serve as a trial request.
     if (!isBlocking && node.circuit.state !== 'closed') pool.note(node, 'trial', clock.monotonicMs());
-    let clientLeft = NOOP;
-    let slot: number | undefined;
-    let mayAbandon = true;
-    const onStart = (abort: (reason: UpstreamError) => void) => {
-      if (kind.isRead) {
-        clientLeft = () => abort(ABANDONMENTS['client left']);
-        cancel.add(clientLeft);
-      }
-      if (!isLongRunning || (kind.replay !== 'always' && kind.replay !== 'once')) return;
-      slot = node.abandon.add((reason) => {
-        if (!mayAbandon || !concerns(reason, request)) return;
-        mayAbandon = false;
-        if (isBlocking) pacer.run(() => slot !== undefined && abort(ABANDONMENTS[reason]));
-        else abort(ABANDONMENTS[reason]);
-      });
-    };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
-    const endLoad = addLoad(node, isBlocking);
     const isPrompt = node.isLeader && kind.prefer.kind === 'leader' && !isBlocking && body.kind !== 'stream';
-    const endWatch = isPrompt ? poller.watchLeader() : undefined;
-    const settle = (isStreaming: boolean) => {
-      if (!isStreaming) endLoad();
-      endWatch?.();
-      cancel.remove(clientLeft);
-      if (slot !== undefined) node.abandon.remove(slot);
-      slot = undefined;
-    };
+    const open = new OpenAttempt(request, isLongRunning, pacer, isPrompt ? poller.watchLeader() : undefined);
     const sent: UpstreamRequest = {
       method,
       target,
@@ -149,26 +130,78 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       mayDrop: request.mayWait,
       isBlockingQuery: isBlocking,
       timeoutMs: limitMs(request, settings),
-      onStart,
+      onStart: (abort) => open.start(abort),
     };
     let pending = send(transport, node.url, sent);
     if (body.kind === 'stream' && limitsUpload(kind))
       pending = pending.catch((error: unknown) => refusalAfter(error, upstream, node.url, sent));
-    return pending.then(
-      (response) => {
-        if (response.status === 429) return throwIfRefused(node, response).finally(() => settle(false));
-        settle(!isBuffered(response));
-        health.responded(node, startedMs);
-        if (isBuffered(response)) return isFailure(response) ? noteLostLeadership(node, response) : response;
-        return { ...response, body: onStreamEnd(response.body, endLoad) };
-      },
-      (error: unknown) => {
-        settle(false);
-        if (error instanceof UpstreamError) health.failed(node, error);
-        throw error;
-      },
-    );
+    return whenSettled(pending, open, startedMs);
   };
+}
+
+type Abort = (reason: UpstreamError) => void;
+
+/**
+ * What an attempt holds until it has ended: its share of the agent's load, and its listeners. Workers cancel a request without
+ * running its callbacks, so there it leaves no count or listener in the pool.
+ */
+class OpenAttempt {
+  readonly request: Attempt;
+  readonly #isInPool: boolean;
+  readonly #pacer: BurstPacer;
+  readonly #endLeaderWatch: (() => void) | undefined;
+  readonly #wait: Charge | undefined;
+  #abort: Abort = NOOP;
+  /** Its place among the agent's `abandon` listeners. */
+  #slot: number | undefined;
+  #mayAbandon = true;
+
+  constructor(request: Attempt, isInPool: boolean, pacer: BurstPacer, endLeaderWatch?: () => void) {
+    this.request = request;
+    this.#isInPool = isInPool;
+    this.#pacer = pacer;
+    this.#endLeaderWatch = endLeaderWatch;
+    if (isInPool && isBlockingQuery(request)) this.#wait = ledger.charge('wait', ledger.waitBytes);
+    this.#addLoad(1);
+  }
+
+  start(abort: Abort): void {
+    const { cancel, kind, node } = this.request;
+    this.#abort = abort;
+    if (kind.isRead) cancel.add(this.#abandon);
+    if (this.#isInPool && (kind.replay === 'always' || kind.replay === 'once'))
+      this.#slot = node.abandon.add(this.#abandon);
+  }
+
+  /** @param isStreaming the caller calls `endLoad` when the body has ended */
+  settle(isStreaming: boolean): void {
+    const { cancel, node } = this.request;
+    if (!isStreaming) this.endLoad();
+    this.#endLeaderWatch?.();
+    cancel.remove(this.#abandon);
+    if (this.#slot !== undefined) node.abandon.remove(this.#slot);
+    this.#slot = undefined;
+  }
+
+  endLoad(): void {
+    this.#addLoad(-1);
+    this.#wait?.release();
+  }
+
+  /** @param reason undefined if the client has disconnected */
+  readonly #abandon = (reason?: AbandonReason): void => {
+    if (reason === undefined) this.#abort(ABANDONMENTS['client left']);
+    if (reason === undefined || !this.#mayAbandon || !concerns(reason, this.request)) return;
+    this.#mayAbandon = false;
+    if (!isBlockingQuery(this.request)) this.#abort(ABANDONMENTS[reason]);
+    else this.#pacer.run(() => this.#slot !== undefined && this.#abort(ABANDONMENTS[reason]));
+  };
+
+  #addLoad(change: 1 | -1): void {
+    if (!this.#isInPool) return;
+    this.request.node.outstanding += change;
+    if (isBlockingQuery(this.request)) this.request.node.blockingQueries += change;
+  }
 }
 
 const NOOP = (): void => undefined;

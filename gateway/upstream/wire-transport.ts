@@ -5,14 +5,10 @@ import { Agent, type buildConnector } from 'undici';
 import { Slots } from '../../shared/collections/slots.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { collect } from '../../shared/http/body.ts';
 import { CONNECTION_LIMIT_HEADER, TOO_MANY_CONNECTIONS } from '../../shared/http/connection-limit.ts';
 import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
-import { admitsResponse } from '../../shared/load/large-reads.ts';
-import { ledger } from '../../shared/load/ledger.ts';
-import { LARGE_RESPONSE_BYTES } from '../../shared/load/limits.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
-import { WINDOW_BYTES, type WireError } from '../../shared/wire/frames.ts';
+import type { WireError } from '../../shared/wire/frames.ts';
 import {
   DIGEST_HEADER,
   headerParser,
@@ -21,22 +17,12 @@ import {
   UPGRADE_PATH,
   UPGRADE_PROTOCOL,
 } from '../../shared/wire/http.ts';
-import type { StreamListener } from '../../shared/wire/stream.ts';
-import {
-  discard,
-  EMPTY,
-  type HeaderList,
-  headerOf,
-  isBuffered,
-  type RequestBody,
-  type UpstreamResponse,
-} from '../http/message.ts';
+import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { setExtendedTimer } from './connect-times.ts';
-import { DROPPED, receivingBytes } from './large-responses.ts';
 import { isRefusedConnection } from './refused-connection.ts';
 import { MAX_DISTANCE_MS } from './round-trips.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
-import { notSent } from './undici-transport.ts';
+import { type CallHost, HTTP_ONLY, Refused, upstreamError, WireCall } from './wire-call.ts';
 
 export interface WireTransportOptions {
   /** Used for agents without multiplexing. */
@@ -73,27 +59,6 @@ interface AgentLink {
   httpUntilMs: number;
 }
 
-/** The close reason when an agent sends a normal HTTP response to the upgrade. */
-const HTTP_ONLY = new Error('the agent speaks HTTP only');
-
-/** The close reason when an agent is at its connection limit. Each waiting request gets the agent's response. */
-class Refused extends Error {
-  readonly response: UpstreamResponse;
-
-  constructor(response: UpstreamResponse) {
-    super('the agent refused the connection');
-    this.response = response;
-  }
-}
-
-/** A request's first-byte deadline. */
-interface Deadline {
-  atMs: number;
-  /** The agent's URL, if the request first has to wait for its connection. */
-  readonly connectingTo: string | undefined;
-  readonly abandon: (reason: UpstreamError) => void;
-}
-
 export function createWireTransport(options: WireTransportOptions): Transport {
   const { fallback, clock, responseLimitBytes } = options;
   const dispatcher = new Agent({
@@ -103,8 +68,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const links = new Map<string, AgentLink>();
   const connections = new Set<Connection>();
   const sentHeads = new WeakMap<HeaderList, string>();
-  const parseHeaders = headerParser();
-  const deadlines = new Slots<Deadline>();
+  const host: CallHost = { fallback, responseLimitBytes, parseHeaders: headerParser(), timed: new Slots() };
   let timer: Timer | undefined;
   let timerDueMs = Number.POSITIVE_INFINITY;
 
@@ -120,9 +84,10 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     const nowMs = clock.monotonicMs();
     timerDueMs = Number.POSITIVE_INFINITY;
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const { abandon, atMs, connectingTo } of deadlines.all()) {
-      const dueMs = nowMs >= atMs && connectingTo !== undefined ? atMs + openingMs(connectingTo) : atMs;
-      if (nowMs >= dueMs) abandon(new UpstreamError('timeout', 'response timed out'));
+    for (const call of host.timed.all()) {
+      const { connecting, deadlineMs } = call;
+      const dueMs = deadlineMs + (nowMs >= deadlineMs && connecting ? openingMs(connecting.baseUrl) : 0);
+      if (nowMs >= dueMs) call.abandon(new UpstreamError('timeout', 'response timed out'));
       else nextMs = Math.min(nextMs, dueMs);
     }
     expireAt(nextMs);
@@ -140,88 +105,35 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     return text;
   };
 
-  /** Buffers a body up to the limit, and counts `bytes` until the response is passed on. */
-  const receiveLarge = async (response: UpstreamResponse, bytes: number): Promise<UpstreamResponse> => {
-    const charge = ledger.charge('response', bytes);
-    try {
-      if (isBuffered(response)) return response;
-      // Buffering a body that is known to exceed the limit would only take memory.
-      if (lengthOf(response) > responseLimitBytes) return { ...response, bufferedBytes: WINDOW_BYTES };
-      const body = await collect(response.body, responseLimitBytes);
-      if (body instanceof Uint8Array) return { ...response, body };
-      return { ...response, body, bufferedBytes: responseLimitBytes + WINDOW_BYTES };
-    } catch (error) {
-      throw upstreamError(error as WireError);
-    } finally {
-      charge.release();
-    }
-  };
-
   const call = (
     baseUrl: string,
     connection: Connection,
     request: UpstreamRequest,
-  ): Promise<UpstreamResponse> =>
-    new Promise((resolve, reject) => {
-      const { body, delivery, digest, headers, method, requestId, target, timeoutMs } = request;
-      const idHeader = requestId === undefined ? '' : `\n${REQUEST_ID_HEADER}\n${requestId}`;
-      const condition = digest === undefined ? '' : `\n${DIGEST_HEADER}\n${digest}`;
-      let head: string;
-      try {
-        // Agents parse only the last value if the others repeat.
-        head = requestLine(method, target) + headersText(headers) + framing(body) + idHeader + condition;
-      } catch (error) {
-        reject(upstreamError(error as WireError));
-        return;
-      }
-      let abandon = (reason: UpstreamError) => {
-        reject(reason);
-        stream.cancel();
-      };
-      request.onStart?.((reason) => abandon(reason));
-      const connectingTo = connection.isHandshakeComplete ? undefined : baseUrl;
-      const deadline: Deadline = { atMs: clock.monotonicMs() + timeoutMs, connectingTo, abandon };
-      let slot: number | undefined;
-      const listener: StreamListener = {
-        answered(status, text, received) {
-          deadline.atMs = Number.POSITIVE_INFINITY;
-          const response = { status, headers: parseHeaders(text), body: received } as UpstreamResponse;
-          if (isBuffered(response) && response.body.length <= LARGE_RESPONSE_BYTES) return resolve(response);
-          if (delivery === 'stream') return resolve(response);
-          const bytes = receivingBytes(lengthOf(response), responseLimitBytes);
-          if (!request.mayDrop || status !== 200 || admitsResponse(bytes))
-            return void receiveLarge(response, bytes).then(resolve, reject);
-          resolve({ ...response, body: DROPPED });
-          discard(response);
-        },
-        closed(error) {
-          if (slot !== undefined) deadlines.remove(slot);
-          const onStart = (own: typeof abandon) => {
-            abandon = own;
-          };
-          if (error?.cause === HTTP_ONLY) resolve(fallback.send(baseUrl, { ...request, onStart }));
-          else if (error?.cause instanceof Refused) resolve(error.cause.response);
-          else if (error !== undefined) reject(upstreamError(error));
-        },
-      };
-      const isComplete = body.kind !== 'stream';
-      const stream = connection.request(
-        head,
-        body.kind === 'bytes' ? body.bytes : EMPTY,
-        listener,
-        isComplete,
-      );
-      if (timeoutMs > 0 && !stream.isClosed) {
-        slot = deadlines.add(deadline);
-        expireAt(deadline.atMs);
-      }
-      if (connection.unsentRequests >= (method === 'GET' ? READS_PER_BATCH : WRITES_PER_BATCH))
-        connection.flush();
-      if (!isComplete)
-        stream
-          .writeAll(body.chunks)
-          .catch((error: unknown) => abandon(new UpstreamError('broken', messageOf(error), error)));
-    });
+  ): Promise<UpstreamResponse> => {
+    const { body, digest, headers, method, requestId, target, timeoutMs } = request;
+    const idHeader = requestId === undefined ? '' : `\n${REQUEST_ID_HEADER}\n${requestId}`;
+    const condition = digest === undefined ? '' : `\n${DIGEST_HEADER}\n${digest}`;
+    let head: string;
+    try {
+      // Agents parse only the last value if the others repeat.
+      head = requestLine(method, target) + headersText(headers) + framing(body) + idHeader + condition;
+    } catch (error) {
+      return Promise.reject(upstreamError(error as WireError));
+    }
+    const wireCall = new WireCall(host, request, connection.isHandshakeComplete ? undefined : baseUrl);
+    if (wireCall.isAbandoned) return wireCall.response;
+    const isComplete = body.kind !== 'stream';
+    const stream = connection.request(head, body.kind === 'bytes' ? body.bytes : EMPTY, wireCall, isComplete);
+    wireCall.sent(stream, timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : undefined);
+    expireAt(wireCall.deadlineMs);
+    if (connection.unsentRequests >= (method === 'GET' ? READS_PER_BATCH : WRITES_PER_BATCH))
+      connection.flush();
+    if (!isComplete)
+      stream
+        .writeAll(body.chunks)
+        .catch((error: unknown) => wireCall.abandon(new UpstreamError('broken', messageOf(error), error)));
+    return wireCall.response;
+  };
 
   /**
    * A busy agent is silent on a new connection too. If only the old one is silent, it is dead, and requests need not
@@ -355,26 +267,9 @@ function upgrade(dispatcher: Agent, origin: string, signal: AbortSignal): Promis
   });
 }
 
-/** @returns NaN if it is unknown */
-function lengthOf(response: UpstreamResponse): number {
-  return isBuffered(response) ? response.body.length : Number(headerOf(response.headers, 'content-length'));
-}
-
 /** Adds the HTTP framing header, on which the agent's size errors depend. */
 function framing(body: RequestBody): string {
   if (body.kind === 'none') return '';
   const length = body.kind === 'stream' ? body.length : body.isChunked ? undefined : body.bytes.length;
   return length === undefined ? '\nTransfer-Encoding\nchunked' : `\nContent-Length\n${length}`;
-}
-
-let lastError: UpstreamError | undefined;
-
-/** All streams of a connection fail with the same error, which is converted once. */
-function upstreamError(error: WireError): UpstreamError {
-  if (lastError?.cause !== error)
-    lastError =
-      error.kind === 'not-sent'
-        ? notSent(error.message, error)
-        : new UpstreamError(error.kind, error.message, error);
-  return lastError;
 }
