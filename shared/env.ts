@@ -2,6 +2,8 @@
  * The only source of time and randomness. All other code receives an `Env`, so a simulator can replace both.
  */
 
+import type { Signal } from './async/cancellation.ts';
+
 /** A pending timer. Cancelling one that has fired or was cancelled before does nothing. */
 export interface Timer {
   cancel(): void;
@@ -74,7 +76,7 @@ export function randomUuid(random: Random): string {
 }
 
 /** Resolves after `delayMs` on the given clock; rejects with the signal's reason when aborted first. */
-export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function sleep(clock: Clock, delayMs: number, signal?: Signal): Promise<void> {
   return until(clock, delayMs, () => () => undefined, signal);
 }
 
@@ -88,7 +90,7 @@ export function until(
   clock: Clock,
   timeoutMs: number,
   listen: (happened: () => void) => () => unknown,
-  signal?: AbortSignal,
+  signal?: Signal,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) {
@@ -110,7 +112,7 @@ export function until(
     };
     const stop = listen(happened);
     const timer = clock.setTimer(timeoutMs, happened);
-    signal?.addEventListener('abort', onAbort, { once: true });
+    signal?.addEventListener('abort', onAbort);
   });
 }
 
@@ -138,7 +140,7 @@ export function repeat(clock: Clock, pauseMs: number, work: () => unknown, first
 }
 
 /** Resolves after `ms`, or as soon as the signal is aborted. By default it keeps the process alive, unlike `sleep`. */
-export function pause(clock: Clock, ms: number, signal?: AbortSignal, keepsAlive = true): Promise<void> {
+export function pause(clock: Clock, ms: number, signal?: Signal, keepsAlive = true): Promise<void> {
   return new Promise((resolve) => {
     if (ms <= 0 || signal?.aborted) {
       resolve();
@@ -150,7 +152,7 @@ export function pause(clock: Clock, ms: number, signal?: AbortSignal, keepsAlive
       resolve();
     };
     const timer = clock.setTimer(ms, end, keepsAlive);
-    signal?.addEventListener('abort', end, { once: true });
+    signal?.addEventListener('abort', end);
   });
 }
 

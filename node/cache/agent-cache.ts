@@ -1,5 +1,6 @@
 /** The agent's response cache. Entries can be refreshed in the background by one blocking query each. */
 
+import type { Signal } from '../../shared/async/cancellation.ts';
 import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { valueSize } from '../../shared/collections/value-size.ts';
@@ -30,7 +31,7 @@ export interface CacheLookup<Reply> {
   /** Blocks until the cached index exceeds this value. 0 does not block. */
   readonly minIndex?: number;
   readonly waitMs?: number;
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: Signal | undefined;
   /** The maximum age of a simple entry. Defaults to `MAX_AGE_MS`, and then an older one is served if the fetch fails. */
   readonly maxAgeMs?: number | undefined;
   /** A simple entry younger than this is served if the fetch fails. Defaults to 0. */

@@ -1,5 +1,7 @@
 /** Tracks blocking queries and aborts them on client disconnect or server shutdown. */
 
+import { CancellationSignal, type Signal } from '../../shared/async/cancellation.ts';
+import { Slots } from '../../shared/collections/slots.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Outgoing } from './message.ts';
 
@@ -10,10 +12,10 @@ export const SHUTTING_DOWN = new ConsulError('shutting-down', 503, 'Agent is shu
 /** Never sent, since the client has disconnected. */
 const CLIENT_GONE = new ConsulError('internal', 500, 'client closed the connection', { applied: 'no' });
 
-/** Invariant: a controller is in `#open` from its creation until its response is closed. */
+/** Invariant: a signal is in `#open` from its creation until its response is closed. */
 export class BlockingQueryTracker {
   #isClosing = false;
-  readonly #open = new Set<AbortController>();
+  readonly #open = new Slots<CancellationSignal>();
 
   /** While closing, new blocking queries are aborted and responses close their connection. */
   get isClosing(): boolean {
@@ -21,33 +23,34 @@ export class BlockingQueryTracker {
   }
 
   /** Returns a signal whose abort reason is the `ConsulError` to respond with. */
-  begin(response: ClosingResponse): AbortSignal {
-    const controller = new AbortController();
+  begin(response: ClosingResponse): Signal {
+    const signal = new CancellationSignal();
     // The client may have left while its token was resolved, and `close` is not emitted again.
     if (this.#isClosing || response.destroyed) {
-      controller.abort(this.#isClosing ? SHUTTING_DOWN : CLIENT_GONE);
-      return controller.signal;
+      signal.abort(this.#isClosing ? SHUTTING_DOWN : CLIENT_GONE);
+      return signal;
     }
-    this.#open.add(controller);
+    const slot = this.#open.add(signal);
     response.once('close', () => {
-      this.#open.delete(controller);
-      if (!response.writableFinished) controller.abort(CLIENT_GONE);
+      this.#open.remove(slot);
+      if (!response.writableFinished) signal.abort(CLIENT_GONE);
     });
-    return controller.signal;
+    return signal;
   }
 
   abortAll(): void {
     this.#isClosing = true;
-    for (const controller of [...this.#open]) controller.abort(SHUTTING_DOWN);
+    for (const signal of this.#open.all()) signal.abort(SHUTTING_DOWN);
   }
 }
 
 /** A signal that aborts only when the client disconnects, so that a short read survives a graceful shutdown. */
-export function disconnectSignal(response: ClosingResponse): AbortSignal {
-  if (response.destroyed) return AbortSignal.abort(CLIENT_GONE);
-  const controller = new AbortController();
-  response.once('close', () => {
-    if (!response.writableFinished) controller.abort(CLIENT_GONE);
-  });
-  return controller.signal;
+export function disconnectSignal(response: ClosingResponse): Signal {
+  const signal = new CancellationSignal();
+  if (response.destroyed) signal.abort(CLIENT_GONE);
+  else
+    response.once('close', () => {
+      if (!response.writableFinished) signal.abort(CLIENT_GONE);
+    });
+  return signal;
 }

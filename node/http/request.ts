@@ -1,6 +1,7 @@
 /** The request object passed to routes. The query and headers are parsed lazily. */
 
 import { isIP } from 'node:net';
+import type { Signal } from '../../shared/async/cancellation.ts';
 import type { Admission } from '../../shared/callers/admission.ts';
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
@@ -63,8 +64,8 @@ export class HttpRequest implements Requester {
   #sentToken: string | undefined;
   #datacenter: string | undefined;
   #releaseBody: (() => void) | undefined;
-  #wait: AbortSignal | undefined;
-  #disconnect: AbortSignal | undefined;
+  #wait: Signal | undefined;
+  #disconnect: Signal | undefined;
 
   constructor(
     incoming: Incoming,
@@ -251,13 +252,13 @@ export class HttpRequest implements Requester {
   }
 
   /** Aborts when the client disconnects. */
-  get signal(): AbortSignal {
+  get signal(): Signal {
     this.#disconnect ??= disconnectSignal(this.#response);
     return this.#disconnect;
   }
 
   /** A signal for blocking queries, aborted when the client disconnects or the server closes. */
-  waitSignal(): AbortSignal {
+  waitSignal(): Signal {
     this.#wait ??= this.context.waits.begin(this.#response);
     return this.#wait;
   }

@@ -2,6 +2,7 @@
 
 import type { Backoff } from '../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../shared/async/blocking-loop.ts';
+import type { Signal } from '../../shared/async/cancellation.ts';
 import type { Env } from '../../shared/env.ts';
 
 /** The parameters of a blocking query. */
@@ -9,7 +10,7 @@ export interface Blocking {
   /** 0 returns immediately. */
   readonly minIndex: number;
   readonly waitMs: number;
-  readonly signal: AbortSignal;
+  readonly signal: Signal;
 }
 
 export interface Follower<Reply> {

@@ -1,5 +1,6 @@
 /** How HTTP, DNS and the agent reach the servers, whether they are in this process or across the network. */
 
+import type { Signal } from '../../shared/async/cancellation.ts';
 import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
 import type { JsonBody } from './chunked-body.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
@@ -11,7 +12,7 @@ export interface CallOptions {
   readonly datacenter: string;
   /** ACL token secret; '' means anonymous. */
   readonly token: string;
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: Signal | undefined;
   /** The idempotency key of a write that may be retried; see `shared/http/request-id.ts`. */
   readonly requestId?: string | undefined;
   /**
@@ -31,7 +32,7 @@ export interface CallOptions {
  * before anything could cancel them.
  */
 export interface Requester {
-  readonly signal: AbortSignal;
+  readonly signal: Signal;
   /** Whether it repeats the read after `REPLY_DROPPED`. */
   readonly mayWait?: boolean | undefined;
 }
@@ -115,6 +116,6 @@ export interface Backend {
 }
 
 /** The signal that cancels a read. Call it only when the read has to wait. */
-export function signalOf(read: Pick<ReadOptions, 'requester' | 'signal'>): AbortSignal | undefined {
+export function signalOf(read: Pick<ReadOptions, 'requester' | 'signal'>): Signal | undefined {
   return read.signal ?? read.requester?.signal;
 }

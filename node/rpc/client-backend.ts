@@ -1,5 +1,6 @@
 /** A client agent's backend, which sends every request to a server discovered through gossip. */
 
+import type { Signal } from '../../shared/async/cancellation.ts';
 import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import { randomInt, sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
@@ -197,7 +198,7 @@ class RemoteBackend implements ClientBackend {
     return target.take(archive);
   }
 
-  #call(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {
+  #call(request: RpcRequest, signal: Signal | undefined): Promise<RpcReply> {
     const { clock } = this.#options.env;
     const endMs = clock.monotonicMs() + request.waitMs;
     const send = (address: string) =>
@@ -205,7 +206,7 @@ class RemoteBackend implements ClientBackend {
     return this.#withFailover(request.name, retryKindOf(request), send, request.minIndex > 0, signal);
   }
 
-  #writeInterruptibly(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {
+  #writeInterruptibly(request: RpcRequest, signal: Signal | undefined): Promise<RpcReply> {
     const send = async (address: string) => {
       this.#writer ??= { id: randomInt(this.#options.env.random, Number.MAX_SAFE_INTEGER), epoch: 0 };
       const writer = this.#writer;
@@ -226,7 +227,7 @@ class RemoteBackend implements ClientBackend {
     retryAs: RetryKind,
     send: (address: string) => Promise<T>,
     isBlocking = false,
-    signal?: AbortSignal,
+    signal?: Signal,
   ): Promise<T> {
     const { clock } = this.#options.env;
     const hold = new Hold(this.#options.env, this.#holdMs, isBlocking);
@@ -265,7 +266,7 @@ class RemoteBackend implements ClientBackend {
     }
   }
 
-  #send(address: string, request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {
+  #send(address: string, request: RpcRequest, signal: Signal | undefined): Promise<RpcReply> {
     const attributes = { 'rpc.method': request.name, 'server.address': address };
     return traced('rpc.client', 'client', attributes, () =>
       this.#pending.run(address, request, signal, (attempt) =>

@@ -1,5 +1,6 @@
 /** The RPC client, with one multiplexed connection per peer. */
 
+import type { Signal } from '../../shared/async/cancellation.ts';
 import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/formats/go-errors.ts';
@@ -96,7 +97,7 @@ export class ConnectionPool {
   }
 
   /** Calls an endpoint at `address` (`host:port`). Rejects as `request` does. */
-  async call(address: string, request: RpcRequest, signal?: AbortSignal): Promise<RpcReply> {
+  async call(address: string, request: RpcRequest, signal?: Signal): Promise<RpcReply> {
     const bytes = packRequest(request);
     if (bytes.length > MAX_REQUEST_BYTES)
       throw new ConsulError('too-large', 413, `request of ${bytes.length} bytes is too large`);
@@ -136,7 +137,7 @@ export class ConnectionPool {
     address: string,
     head: string,
     body: Uint8Array,
-    signal?: AbortSignal,
+    signal?: Signal,
     onContinue?: (stream: Stream) => void,
   ): Promise<RpcResponse> {
     return new Promise((resolve, reject) => {
@@ -169,7 +170,7 @@ export class ConnectionPool {
         },
       };
       const stream = this.#connection(address).request(head, body, listener, onContinue === undefined);
-      if (!stream.isClosed) signal?.addEventListener('abort', abort, { once: true });
+      if (!stream.isClosed) signal?.addEventListener('abort', abort);
     });
   }
 

@@ -1,5 +1,6 @@
 /** A client agent's requests in flight: notices slow ones, and takes them off a server that is no longer used. */
 
+import type { Signal } from '../../shared/async/cancellation.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { SLOW_MS } from './leader-route.ts';
 import type { RpcRequest } from './messages.ts';
@@ -38,8 +39,8 @@ export class PendingCalls {
   async run<T>(
     address: string,
     { kind, minIndex, requestId, writer }: RpcRequest,
-    signal: AbortSignal | undefined,
-    send: (signal: AbortSignal | undefined) => Promise<T>,
+    signal: Signal | undefined,
+    send: (signal: Signal | undefined) => Promise<T>,
   ): Promise<T> {
     signal?.throwIfAborted();
     const isMovable = kind !== 'write' || requestId !== undefined || writer !== undefined;

@@ -1,6 +1,7 @@
 /** Serves endpoint calls and snapshot transfers on the RPC port. */
 
 import { BurstPacer } from '../../shared/async/burst-pacer.ts';
+import { CancellationSignal, type Signal } from '../../shared/async/cancellation.ts';
 import type { Admission } from '../../shared/callers/admission.ts';
 import { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Clock } from '../../shared/env.ts';
@@ -29,7 +30,7 @@ export interface RpcService {
    * @param requester set for all reads
    * @throws ConsulError, synchronously or as a rejection
    */
-  serve(request: RpcRequest, signal: AbortSignal | undefined, requester?: Requester): Promise<RpcReply>;
+  serve(request: RpcRequest, signal: Signal | undefined, requester?: Requester): Promise<RpcReply>;
 }
 
 /** Maximum concurrent snapshot transfers. Each requires a pass over the state. */
@@ -103,12 +104,11 @@ async function serveCall(
     const batch = mayWait || !isScheduled ? pacer.admit() : undefined;
     if (batch !== undefined) await batch;
     if (stream.isClosed) return;
-    // A controller creates its signal on first use.
-    const requester = request.kind === 'write' ? undefined : new AbortController();
+    const signal = request.kind === 'write' ? undefined : new CancellationSignal();
     const admission = caller && callers.admit(caller, { isForwarded: true });
-    stream.listener = closeListener(requester, admission, pacer);
+    stream.listener = closeListener(signal, admission, pacer);
     if (admission?.ready !== undefined && !(await admission.ready)) return;
-    const reply = await calls.serve(request, mayWait ? requester?.signal : undefined, requester);
+    const reply = await calls.serve(request, mayWait ? signal : undefined, signal && { signal });
     if (mayWait) await pacer.admit();
     sendReply(stream, reply);
     if (!stream.isClosed) cancelWhenIdle(stream, clock);
@@ -126,7 +126,7 @@ function addressOf({ clientAddress }: RpcRequest, peerAddress: string): string {
 
 /** Aborts a read if its stream is cancelled. */
 function closeListener(
-  read: AbortController | undefined,
+  read: CancellationSignal | undefined,
   admission: Admission | undefined,
   pacer: BurstPacer,
 ): StreamListener {

@@ -1,6 +1,7 @@
 /** Tracks the current leader and lets callers wait for leadership changes. */
 
 import { BurstPacer } from '../../shared/async/burst-pacer.ts';
+import type { Signal } from '../../shared/async/cancellation.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { RaftEvent, RaftNode } from '../raft/types.ts';
@@ -144,7 +145,7 @@ export class Leadership {
   }
 
   /** Resolves on a leadership change, or after `timeoutMs`. Rejects on abort or shutdown. */
-  async changed(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+  async changed(timeoutMs: number, signal?: Signal): Promise<void> {
     const listen = (wake: () => void) => {
       this.#waiters.add(wake);
       return () => this.#waiters.delete(wake);

@@ -1,6 +1,7 @@
 /** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
 import { type BurstPacer, interruptionPacer } from '../../shared/async/burst-pacer.ts';
+import type { Signal } from '../../shared/async/cancellation.ts';
 import { resultWithin } from '../../shared/async/result-within.ts';
 import type { Env } from '../../shared/env.ts';
 import {
@@ -148,12 +149,7 @@ export class Routing {
   }
 
   /** @param isForwarded tells the receiver not to forward the request again */
-  forward(
-    address: string,
-    request: RpcRequest,
-    isForwarded: boolean,
-    signal?: AbortSignal,
-  ): Promise<RpcReply> {
+  forward(address: string, request: RpcRequest, isForwarded: boolean, signal?: Signal): Promise<RpcReply> {
     const attributes = { 'rpc.method': request.name, 'server.address': address };
     return traced('rpc.forward', 'client', attributes, () =>
       this.#options.pool.call(
@@ -171,7 +167,7 @@ export class Routing {
 }
 
 /** @throws the signal's reason when it was aborted */
-function failureOf(thrown: unknown, signal: AbortSignal | undefined): ConsulError {
+function failureOf(thrown: unknown, signal: Signal | undefined): ConsulError {
   signal?.throwIfAborted();
   return toConsulError(thrown);
 }

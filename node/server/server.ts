@@ -12,6 +12,7 @@ import { requestOf } from '../rpc/messages.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
 import type { Server, ServerOptions, ServerStats } from './options.ts';
+import type { ReadRpcReply } from './reads/read-path.ts';
 import { type CountCall, createRequestLimits } from './request-limits.ts';
 import type { ServerCore } from './server-core.ts';
 import { ServerLifecycle } from './server-lifecycle.ts';
@@ -114,7 +115,7 @@ class RunningServer implements Server {
             signal: options.signal,
             requester: options.requester,
           })
-          .then((response) => response.reply);
+          .then(replyIn);
       // The endpoint's name fixes the type of its result.
       return reply as Promise<ReadReply<Result>>;
     } catch (error) {
@@ -136,7 +137,7 @@ class RunningServer implements Server {
       const request = requestOf('json', endpoint.name, args, options, options.pretty);
       return reads
         .serve({ ...request, signal: options.signal, requester: options.requester })
-        .then((response) => response.reply as JsonReply);
+        .then(replyIn) as Promise<JsonReply>;
     } catch (error) {
       return Promise.reject(toConsulError(error));
     }
@@ -201,4 +202,8 @@ class RunningServer implements Server {
   #core(): ServerCore {
     return this.#lifecycle.running().core;
   }
+}
+
+function replyIn({ reply }: ReadRpcReply): ReadRpcReply['reply'] {
+  return reply;
 }

@@ -22,7 +22,9 @@ const MANY_KEYS = 1024;
 /** The watchers of one topic. */
 interface Slot {
   readonly watchers: Set<Watcher>;
-  readonly remove: () => void;
+  /** Where it is registered. */
+  readonly table: Map<string, Slot>;
+  readonly name: string;
 }
 
 /**
@@ -84,7 +86,7 @@ export class WatchRegistry {
     return () => {
       for (const slot of slots) {
         slot.watchers.delete(watcher);
-        if (slot.watchers.size === 0) slot.remove();
+        if (slot.watchers.size === 0) this.#remove(slot);
       }
     };
   }
@@ -162,10 +164,15 @@ export class WatchRegistry {
   }
 
   #treeSlot(prefix: string): Slot {
-    const existing = this.#kvTrees.get(prefix);
-    if (existing !== undefined) return existing;
-    this.#countTreeLength(prefix.length, 1);
-    return slotIn(this.#kvTrees, prefix, () => this.#countTreeLength(prefix.length, -1));
+    if (!this.#kvTrees.has(prefix)) this.#countTreeLength(prefix.length, 1);
+    return slotIn(this.#kvTrees, prefix);
+  }
+
+  #remove(slot: Slot): void {
+    const { table, name } = slot;
+    if (table.get(name) !== slot) return;
+    table.delete(name);
+    if (table === this.#kvTrees) this.#countTreeLength(name.length, -1);
   }
 
   #countTreeLength(length: number, change: 1 | -1): void {
@@ -192,17 +199,10 @@ function hasAny(keys: MapSnapshot<unknown>, range: KeyRange, { from, to }: KeyRa
   return found;
 }
 
-function slotIn(slots: Map<string, Slot>, name: string, onRemoved?: () => void): Slot {
-  const existing = slots.get(name);
+function slotIn(table: Map<string, Slot>, name: string): Slot {
+  const existing = table.get(name);
   if (existing !== undefined) return existing;
-  const slot: Slot = {
-    watchers: new Set(),
-    remove: () => {
-      if (slots.get(name) !== slot) return;
-      slots.delete(name);
-      onRemoved?.();
-    },
-  };
-  slots.set(name, slot);
+  const slot: Slot = { watchers: new Set(), table, name };
+  table.set(name, slot);
   return slot;
 }

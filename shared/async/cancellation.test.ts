@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Cancellation } from './cancellation.ts';
+import { Cancellation, CancellationSignal } from './cancellation.ts';
 
 test('notifies each registered listener once', () => {
   const cancel = new Cancellation();
@@ -23,4 +23,24 @@ test('removes a single listener, and calls a late one immediately', () => {
   cancel.cancel();
   cancel.add(() => calls.push('late'));
   expect(calls).toEqual(['second', 'late']);
+});
+
+test('a signal behaves like an AbortSignal', () => {
+  const eventsOf = (signal, abort) => {
+    const events = [];
+    const [kept, removed, late] = ['kept', 'removed', 'late'].map(
+      (name) => () => events.push([name, signal.aborted, signal.reason]),
+    );
+    for (const listener of [kept, kept, removed]) signal.addEventListener('abort', listener);
+    signal.removeEventListener('abort', removed);
+    signal.throwIfAborted();
+    for (const reason of ['first', 'second']) abort(reason);
+    signal.addEventListener('abort', late);
+    expect(() => signal.throwIfAborted()).toThrow('first');
+    return events;
+  };
+  const [signal, controller] = [new CancellationSignal(), new AbortController()];
+  expect(eventsOf(signal, (reason) => signal.abort(reason))).toEqual(
+    eventsOf(controller.signal, (reason) => controller.abort(reason)),
+  );
 });

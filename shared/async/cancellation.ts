@@ -34,3 +34,41 @@ export class Cancellation {
     for (const listener of now instanceof Set ? now : now === undefined ? [] : [now]) listener();
   }
 }
+
+/** The part of `AbortSignal` that a wait needs. */
+export interface Signal {
+  readonly aborted: boolean;
+  readonly reason: unknown;
+  throwIfAborted(): void;
+  addEventListener(type: 'abort', listener: Listener): void;
+  removeEventListener(type: 'abort', listener: Listener): void;
+}
+
+/** A cancellation with a reason, for code that takes an `AbortSignal` too. */
+export class CancellationSignal implements Signal {
+  reason: unknown;
+  readonly #cancellation = new Cancellation();
+
+  get aborted(): boolean {
+    return this.#cancellation.isCancelled;
+  }
+
+  /** Idempotent: the first reason stays. */
+  abort(reason: unknown): void {
+    if (!this.aborted) this.reason = reason;
+    this.#cancellation.cancel();
+  }
+
+  throwIfAborted(): void {
+    if (this.aborted) throw this.reason;
+  }
+
+  /** Like an `AbortSignal`, it never calls a listener that is added too late. */
+  addEventListener(_type: 'abort', listener: Listener): void {
+    if (!this.aborted) this.#cancellation.add(listener);
+  }
+
+  removeEventListener(_type: 'abort', listener: Listener): void {
+    this.#cancellation.remove(listener);
+  }
+}

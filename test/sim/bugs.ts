@@ -426,8 +426,8 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'node/server/reads/read-path.ts',
-        find: "if (call.consistency === 'stale') {",
-        replace: 'if (true) {',
+        find: "const isStale = call.consistency === 'stale' && ",
+        replace: 'const isStale = ',
       },
     ],
   },

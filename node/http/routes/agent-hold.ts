@@ -1,5 +1,6 @@
 /** `GET /v1/agent/service/hold/:id`: stays open, and rechecks the service when its caller disconnects. */
 
+import type { Signal } from '../../../shared/async/cancellation.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { EVENT_STREAM_HEADERS, HOLD_PREFIX } from '../../../shared/http/held-requests.ts';
 import { permit } from '../authorize.ts';
@@ -32,7 +33,7 @@ function isHold(request: HttpRequest, id: string): boolean {
   return request.rawTarget.startsWith(HOLD_PREFIX) && !agentOf(request).services().has(`hold/${id}`);
 }
 
-function hold(request: HttpRequest, out: StreamSink, ended: AbortSignal): void {
+function hold(request: HttpRequest, out: StreamSink, ended: Signal): void {
   const { holds, waits } = request.context;
   const agent = agentOf(request);
   const held = {
@@ -52,5 +53,5 @@ function hold(request: HttpRequest, out: StreamSink, ended: AbortSignal): void {
   holds.add(held);
   out.write(KEEPALIVE);
   if (ended.aborted) interrupted();
-  else ended.addEventListener('abort', interrupted, { once: true });
+  else ended.addEventListener('abort', interrupted);
 }

@@ -41,7 +41,7 @@ function streamLines(
     stream: (out) => {
       const lines = new BoundedLines(out);
       out.onClose(subscribe((text) => lines.push(text)));
-      closing.addEventListener('abort', () => out.end(), { once: true });
+      closing.addEventListener('abort', () => out.end());
     },
   };
 }

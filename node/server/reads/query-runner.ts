@@ -3,6 +3,7 @@
  * ones.
  */
 
+import type { Signal } from '../../../shared/async/cancellation.ts';
 import type { MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import { refused } from '../../../shared/errors.ts';
 import { isSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
@@ -55,7 +56,7 @@ interface RunningQuery {
 
 /** Its signal is read only if the query has to be queued. Without one, the query runs to its end. */
 export interface Reader {
-  readonly signal: AbortSignal | undefined;
+  readonly signal: Signal | undefined;
 }
 
 export class QueryRunner {
@@ -176,7 +177,7 @@ class SharedRun {
   readonly signal = this.#stop.signal;
 
   /** Rejects with the query's error or the signal's reason. */
-  join(signal: AbortSignal | undefined): Promise<TimedResult> {
+  join(signal: Signal | undefined): Promise<TimedResult> {
     return new Promise((resolve, reject) => {
       const deliver = (found: Promise<TimedResult>) => {
         signal?.removeEventListener('abort', leave);

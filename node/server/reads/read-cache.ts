@@ -65,7 +65,7 @@ interface Entry extends StateQuery {
   /** Whether a dependency has changed. Only entries with waiters stay cached in this state. */
   isOutdated: boolean;
   stopWatching: () => void;
-  readonly waiters: Set<Waiter>;
+  readonly waiters: Set<Waiter<Entry>>;
   /** Whether the entry was used since `#idle` last considered evicting it. */
   isUsed: boolean;
   bytes: number;
@@ -84,7 +84,7 @@ export class ReadCache {
   readonly #idle: IdleEntries<Entry>;
   /** The size of the rendered bodies of entries with waiters. Eviction drops only the bodies. */
   readonly #watchedBodies: LruCache<Entry, number>;
-  readonly #waits: BlockingQueries;
+  readonly #waits: BlockingQueries<Entry>;
   readonly #slices: TimeSlicer;
   readonly #runner: QueryRunner;
   readonly #dirty = new Map<Entry, boolean>();
@@ -102,7 +102,10 @@ export class ReadCache {
       bytesOf: (bytes) => bytes,
       dispose: (_, entry, reason) => reason === 'evict' && dropBodies(entry),
     });
-    this.#waits = new BlockingQueries(env, limits.maxWaiters);
+    this.#waits = new BlockingQueries<Entry>(env, limits.maxWaiters, {
+      timedOut: (waiter) => this.#onTimeout(waiter),
+      aborted: (waiter, reason) => this.#settle(waiter)?.reject(reason),
+    });
     this.#slices = new TimeSlicer(env.clock, scheduler);
     this.#runner = new QueryRunner(store, this.#slices, {
       earlier: (key) => this.#earlier.get(key),
@@ -260,7 +263,9 @@ export class ReadCache {
       },
     };
     const entry: Entry = {
-      ...query,
+      handler: query.handler,
+      args: query.args,
+      view: query.view,
       key,
       hooks: keeper,
       result: new CachedResult(found.result, found.index, keeper),
@@ -343,12 +348,14 @@ export class ReadCache {
     const { watches } = this.#store;
     entry.stopWatching();
     const stop = watches.watch(topics, (kind) => this.#touched(entry, kind));
-    const stopSilent =
-      unwatched === undefined ? undefined : watches.watch(unwatched, () => this.#touched(entry, 'forgotten'));
-    entry.stopWatching = () => {
-      stop();
-      stopSilent?.();
-    };
+    if (unwatched === undefined) entry.stopWatching = stop;
+    else {
+      const stopSilent = watches.watch(unwatched, () => this.#touched(entry, 'forgotten'));
+      entry.stopWatching = () => {
+        stop();
+        stopSilent();
+      };
+    }
   }
 
   /** Called in the middle of a change, so re-evaluation is deferred until the turn's changes are complete. */
@@ -385,11 +392,10 @@ export class ReadCache {
       entry,
       ({ result, waiters }) => {
         for (const waiter of waiters)
-          if (ended.has(waiter) || result.index > waiter.minIndex)
-            this.#settle(entry, waiter)?.resolve(result);
+          if (ended.has(waiter) || result.index > waiter.minIndex) this.#settle(waiter)?.resolve(result);
       },
       (failure) => {
-        for (const waiter of entry.waiters) this.#settle(entry, waiter)?.reject(failure);
+        for (const waiter of entry.waiters) this.#settle(waiter)?.reject(failure);
       },
     );
   }
@@ -408,10 +414,7 @@ export class ReadCache {
   #wait(entry: Entry, options: BlockOptions): Promise<CachedResult> {
     const waitMs = boundedWaitMs(options.waitMs, options.minIndex, entry.result.index);
     const bounded = waitMs === options.waitMs ? options : { ...options, waitMs };
-    const pendingResult = this.#waits.begin(entry.waiters, bounded, {
-      timedOut: (waiter) => this.#onTimeout(entry, waiter),
-      aborted: (waiter, reason) => this.#settle(entry, waiter)?.reject(reason),
-    });
+    const pendingResult = this.#waits.begin(entry, bounded);
     if (entry.waiters.size > 0) this.#idle.delete(entry);
     this.#countBodies(entry);
     return pendingResult;
@@ -422,21 +425,22 @@ export class ReadCache {
     if (entry.waiters.size > 0 && bytes > SMALL_BODY_BYTES) this.#watchedBodies.set(entry, bytes);
   }
 
-  #onTimeout(entry: Entry, waiter: Waiter): void {
+  #onTimeout(waiter: Waiter<Entry>): void {
     this.#whenFresh(
-      entry,
-      ({ result }) => this.#settle(entry, waiter)?.resolve(result),
-      (failure) => this.#settle(entry, waiter)?.reject(failure),
+      waiter.watched,
+      ({ result }) => this.#settle(waiter)?.resolve(result),
+      (failure) => this.#settle(waiter)?.reject(failure),
     );
   }
 
-  #endWaits(error: ConsulError, matches: (waiter: Waiter) => boolean): void {
+  #endWaits(error: ConsulError, matches: (waiter: Waiter<Entry>) => boolean): void {
     for (const entry of this.#entries.values())
-      for (const waiter of entry.waiters) if (matches(waiter)) this.#settle(entry, waiter)?.reject(error);
+      for (const waiter of entry.waiters) if (matches(waiter)) this.#settle(waiter)?.reject(error);
   }
 
-  #settle(entry: Entry, waiter: Waiter): Waiter | undefined {
-    if (!this.#waits.end(entry.waiters, waiter)) return undefined;
+  #settle(waiter: Waiter<Entry>): Waiter<Entry> | undefined {
+    if (!this.#waits.end(waiter)) return undefined;
+    const entry = waiter.watched;
     if (entry.waiters.size === 0) {
       this.#watchedBodies.delete(entry);
       if (entry.isOutdated) this.#evict(entry);

@@ -1,12 +1,12 @@
 /** Routes a read to the local state, the leader or another datacenter, according to its consistency mode. */
 
 import { BurstPacer, TURN_BATCH } from '../../../shared/async/burst-pacer.ts';
-import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
+import { chain, isPromise, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import type { Env } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
 import type { Scheduler } from '../../../shared/load/scheduler.ts';
-import { TRUSTED } from '../../acl/caller.ts';
+import { type Caller, TRUSTED } from '../../acl/caller.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import {
   type JsonReply,
@@ -18,12 +18,12 @@ import {
 import { operatorRaftConfiguration, statusLeader } from '../../rpc/endpoints.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import { isEmptyList } from '../../rpc/service-query-metrics.ts';
-import type { Guard } from '../access/guard.ts';
+import type { Admission, Guard } from '../access/guard.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import type { HomeRouter } from '../home-routing.ts';
 import { type Leadership, notLeader } from '../leadership.ts';
 import type { LiveRead } from '../local-endpoints.ts';
-import type { Routing } from '../routing.ts';
+import type { RetryPolicy, Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { PERMISSIONS_CHANGED } from './blocking-queries.ts';
 import type { CachedResult } from './cached-result.ts';
@@ -87,30 +87,50 @@ export class ReadPath {
     return routing.isOwn(datacenter) && (homeRouter === undefined || routing.isOwn(homeRouter(name, args)));
   }
 
-  /** Rejects with a `ConsulError` or the signal's reason. */
-  async serve(given: ReadCall): Promise<ReadRpcReply> {
-    const call = this.#options.routing.routeHome(given, this.#options.homeRouter);
+  /**
+   * Rejects with a `ConsulError` or the signal's reason. A stale read passes no async function, because each frame would
+   * add half a kilobyte to a blocking query.
+   */
+  serve(given: ReadCall): Promise<ReadRpcReply> {
+    try {
+      return Promise.resolve(this.#route(this.#options.routing.routeHome(given, this.#options.homeRouter)));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #route(call: ReadCall): MaybePromise<ReadRpcReply> {
     const { handlers, liveReads, routing } = this.#options;
     const live = liveReads.get(call.name);
     if (live === undefined && !handlers.has(call.name)) throw unknownEndpoint(call.name);
-    const { requester, signal } = call;
-    const retry = { as: 'read', isBlocking: call.minIndex > 0, requester, signal } as const;
     if (!routing.isOwn(call.datacenter) && live?.isPerDatacenter !== false)
-      return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), retry);
-    if (call.name === statusLeader.name && call.minIndex > 0) await this.#whileLeaderIsKnown(call);
+      return routing.viaDatacenter(
+        call.datacenter,
+        (address) => this.#forward(address, call, false),
+        retryPolicyOf(call),
+      );
+    return call.name === statusLeader.name && call.minIndex > 0
+      ? this.#whileLeaderIsKnown(call).then(() => this.#inDatacenter(call, live))
+      : this.#inDatacenter(call, live);
+  }
+
+  #inDatacenter(call: ReadCall, live: LiveRead | undefined): MaybePromise<ReadRpcReply> {
     if (live?.needsLeader === false) return this.#live(live, call, this.#meta(LIVE_INDEX));
     const endMs = this.#nowMs() + call.waitMs;
-    if (call.consistency === 'stale') {
-      const reply = await this.#stale(call);
-      if (reply !== undefined) return reply;
-    }
+    const isStale = call.consistency === 'stale' && (this.#mayServeStale(call) || this.#isDiagnosis(call));
+    if (!isStale) return this.#viaLeader(call, endMs);
+    return live ? this.#live(live, call, this.#meta(LIVE_INDEX)) : this.#stale(call, endMs);
+  }
+
+  /** @param endMs the monotonic end of the wait */
+  #viaLeader(call: ReadCall, endMs: number): Promise<ReadRpcReply> {
     if (call.isForwarded) return this.#asLeader(call);
     const left = () => ({ ...call, waitMs: Math.max(0, endMs - this.#nowMs()) });
-    return routing.viaLeader(
+    return this.#options.routing.viaLeader(
       () => this.#asLeader(left()),
       (address) =>
         this.#isConfirmable(call) ? this.#afterReadIndex(call) : this.#forward(address, left(), true),
-      retry,
+      retryPolicyOf(call),
     );
   }
 
@@ -139,22 +159,24 @@ export class ReadPath {
       await leadership.changed(Math.ceil(endMs - this.#nowMs()), signal);
   }
 
-  async #stale(call: ReadCall): Promise<ReadRpcReply | undefined> {
-    // Operators need the list of peers most when no leader has been seen since the start.
-    const isDiagnosis =
-      call.name === operatorRaftConfiguration.name &&
-      call.maxStaleMs === undefined &&
-      this.#options.leadership.leaderAddress === '';
-    if (!isDiagnosis && !this.#mayServeStale(call)) return undefined;
-    const live = this.#options.liveReads.get(call.name);
-    if (live !== undefined) return this.#live(live, call, this.#meta(LIVE_INDEX));
-    try {
-      const cached = await this.#evaluate(call, false);
-      return this.#mayServeStale(call) ? replyOf(call, cached, this.#meta(cached.index)) : undefined;
-    } catch (error) {
-      if (error instanceof ConsulError && error.code === 'not-leader') return undefined;
+  /** Operators need the list of peers most when no leader has been seen since the start. */
+  #isDiagnosis({ maxStaleMs, name }: ReadCall): boolean {
+    const { leaderAddress } = this.#options.leadership;
+    return name === operatorRaftConfiguration.name && maxStaleMs === undefined && leaderAddress === '';
+  }
+
+  /** Turns to the leader if this server has fallen behind during the wait. */
+  #stale(call: ReadCall, endMs: number): MaybePromise<ReadRpcReply> {
+    const reply = (cached: CachedResult) =>
+      this.#mayServeStale(call)
+        ? replyOf(call, cached, this.#meta(cached.index))
+        : this.#viaLeader(call, endMs);
+    const evaluated = this.#evaluate(call, false);
+    if (!isPromise(evaluated)) return reply(evaluated);
+    return evaluated.then(reply, (error: unknown) => {
+      if (error instanceof ConsulError && error.code === 'not-leader') return this.#viaLeader(call, endMs);
       throw error;
-    }
+    });
   }
 
   #mayServeStale({ maxStaleMs = Number.POSITIVE_INFINITY }: ReadCall): boolean {
@@ -200,34 +222,61 @@ export class ReadPath {
     metrics.consistentRead.add(this.#nowMs() - startMs);
   }
 
-  async #evaluate(call: ReadCall, needsLeader: boolean): Promise<CachedResult> {
-    const handler = this.#options.handlers.get(call.name);
-    if (handler === undefined) throw unknownEndpoint(call.name);
-    const { readCache, guard } = this.#options;
-    const { args, minIndex, name, signal, token, waitMs } = call;
-    const startMs = this.#nowMs();
-    const endMs = startMs + waitMs;
+  /** @throws ConsulError, synchronously or as a rejection */
+  #evaluate(call: ReadCall, needsLeader: boolean, startMs = this.#nowMs()): MaybePromise<CachedResult> {
+    const { handlers, readCache, guard } = this.#options;
+    const { args, minIndex, name, token } = call;
+    const handler = handlers.get(name);
+    if (handler === undefined) throw unknownEndpoint(name);
     const measured = (result: CachedResult) => this.#measured(name, args, startMs, result);
-    for (;;) {
-      const admitted = await guard?.admit(call.name, args, token);
+    return chain(guard?.admit(name, args, token), (admitted) => {
       if (admitted?.response !== undefined) return measured(readCache.constant(admitted.response));
       if (minIndex === 0)
         return chain(readCache.current(handler, args, admitted?.view, call.requester), measured);
-      const leftMs = Math.max(0, endMs - this.#nowMs());
-      const permissionChange = admitted && guard?.permissionChangeSignal(token, admitted.caller);
-      const wait = { minIndex, waitMs: leftMs, needsLeader, signal, permissionChange };
-      try {
-        const result = await readCache.block(handler, args, wait, admitted?.view);
-        if (admitted === undefined || guard?.isCurrent(token, admitted.caller)) return measured(result);
-        // The signal may lag, and covers neither expiry nor a change in the primary datacenter.
-        const current = await guard?.admit(call.name, args, token);
-        if (current?.caller.authorizer === admitted.caller.authorizer) return measured(result);
-      } catch (error) {
-        // The caller's permissions changed, so authorize again.
+      return this.#block(handler, call, admitted, needsLeader, startMs);
+    });
+  }
+
+  /** Evaluates the query again, with the rest of its wait, if the caller's permissions have changed. */
+  #block(
+    handler: AnyReadHandler,
+    call: ReadCall,
+    admitted: Admission | undefined,
+    needsLeader: boolean,
+    startMs: number,
+  ): Promise<CachedResult> {
+    const { readCache, guard } = this.#options;
+    const caller = admitted?.caller;
+    const wait = {
+      minIndex: call.minIndex,
+      waitMs: Math.max(0, startMs + call.waitMs - this.#nowMs()),
+      needsLeader,
+      signal: call.signal,
+      permissionChange: caller && guard?.permissionChangeSignal(call.token, caller),
+    };
+    return readCache.block(handler, call.args, wait, admitted?.view).then(
+      (result) =>
+        chain(caller === undefined || this.#hasSamePermissions(call, caller), (isSame) =>
+          isSame
+            ? this.#measured(call.name, call.args, startMs, result)
+            : this.#evaluate(call, needsLeader, startMs),
+        ),
+      async (error: unknown) => {
         if (error !== PERMISSIONS_CHANGED) throw error;
         await this.#reauthorizations.admit();
-      }
-    }
+        return this.#evaluate(call, needsLeader, startMs);
+      },
+    );
+  }
+
+  /** The signal of a change may lag, and covers neither expiry nor a change in the primary datacenter. */
+  #hasSamePermissions({ args, name, token }: ReadCall, caller: Caller): MaybePromise<boolean> {
+    const { guard } = this.#options;
+    if (guard?.isCurrent(token, caller)) return true;
+    return chain(
+      guard?.admit(name, args, token),
+      (current) => current?.caller.authorizer === caller.authorizer,
+    );
   }
 
   /** Reads the clock only if the endpoint is timed. */
@@ -273,6 +322,10 @@ export class ReadPath {
 /** Ignores a promise. The slow path repeats the work and reports any failure. */
 function abandon(pending: Promise<unknown>): undefined {
   pending.catch(() => undefined);
+}
+
+function retryPolicyOf({ minIndex, requester, signal }: ReadCall): RetryPolicy {
+  return { as: 'read', isBlocking: minIndex > 0, requester, signal };
 }
 
 function leaderMeta(index: number): ReadMeta {

@@ -3,6 +3,7 @@
  * between.
  */
 
+import type { Signal } from '../../../shared/async/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../../../shared/load/limits.ts';
@@ -50,7 +51,7 @@ export class TimeSlicer {
   }
 
   /** Queues a job. Rejects with its error, the signal's reason, or `rate-limited` if the queue is full. */
-  run<T>(steps: Steps<T>, signal?: AbortSignal): Promise<T> {
+  run<T>(steps: Steps<T>, signal?: Signal): Promise<T> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     const { caller } = this;
     if (this.#jobs.filter((job) => job.caller === caller).length >= MAX_JOBS - this.#jobs.length)
@@ -67,7 +68,7 @@ export class TimeSlicer {
     steps: Steps<T>,
     caller: Flow | undefined,
     enqueue: (job: Job) => void,
-    signal?: AbortSignal,
+    signal?: Signal,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const run = () => {
