@@ -52,6 +52,8 @@ export interface Persisted {
   readonly damagedChecks: readonly DamagedCheck[];
   /** Unexpired states by check ID. */
   readonly ttlStates: ReadonlyMap<string, TtlState>;
+  /** By check ID, also from expired states. See `RecentCallers`. */
+  readonly callers: ReadonlyMap<string, readonly string[]>;
   /** A service was skipped, so seemingly orphaned checks may belong to it. */
   readonly hasDamagedServices: boolean;
 }
@@ -69,6 +71,7 @@ export const NO_PERSISTENCE: Persistence = {
       checks: [],
       damagedChecks: [],
       ttlStates: new Map(),
+      callers: new Map(),
       hasDamagedServices: false,
     }),
   close: () => Promise.resolve(),
@@ -89,7 +92,7 @@ export function createPersistence(
   const checkPath = (id: string) => join(checkFolder, fileNameOf(id));
   const statePath = (id: string) => join(stateFolder, fileNameOf(id));
 
-  async function loadTtlStates(): Promise<Map<string, TtlState>> {
+  async function loadTtlStates(): Promise<Pick<Persisted, 'ttlStates' | 'callers'>> {
     const states = new Map<string, TtlState>();
     const nowS = clock.nowMs() / 1000;
     const found = await loadFolder(stateFolder, decodeTtlState, ({ checkId }) => checkId, 'check state');
@@ -102,7 +105,10 @@ export function createPersistence(
       const path = statePath(state.checkId);
       files.remove(path).catch((error) => logWriteFailure(log, path, error));
     }
-    return states;
+    return {
+      ttlStates: states,
+      callers: new Map(found.items.map(({ checkId, callers = [] }) => [checkId, callers])),
+    };
   }
 
   /** Renames files that use an older naming scheme. */
@@ -155,7 +161,7 @@ export function createPersistence(
       });
     },
     async load() {
-      const ttlStates = await loadTtlStates();
+      const states = await loadTtlStates();
       const services = await loadFolder(serviceFolder, decodeService, ({ service }) => service.ID, 'service');
       const checks = await loadFolder(checkFolder, decodeCheck, ({ check }) => check.CheckID, 'check');
       for (const { service } of services.items) manifest?.add(servicePath(service.ID), [service.ID]);
@@ -167,7 +173,7 @@ export function createPersistence(
           ...checks.damagedPaths.map((file) => ({ file, label: manifest?.labelOf(file) })),
           ...Array.from(manifest?.lostChecks ?? [], ([file, label]) => ({ file, label, isLost: true })),
         ],
-        ttlStates,
+        ...states,
         hasDamagedServices: services.damagedPaths.length > 0,
       };
     },

@@ -1,6 +1,6 @@
 /** Remembers who sends each check's heartbeats, so that the agent can tell them from other hosts' without the servers. */
 
-import { VIA } from '../../../shared/model/history.ts';
+import { callingHost } from '../../../shared/instances/calling-host.ts';
 
 /** So many requests of the instance displace a caller that came once, such as an operator. */
 const MAX_REQUESTS = 16;
@@ -11,9 +11,8 @@ export class RecentCallers {
 
   /** @param caller see `CallOptions.callerAddress` */
   add(checkId: string, caller: string | undefined): void {
-    if (caller === undefined) return;
-    const end = caller.indexOf(VIA);
-    const address = end < 0 ? caller : caller.slice(0, end);
+    const address = caller === undefined ? undefined : callingHost(caller);
+    if (address === undefined) return;
     const known = this.#addresses.get(checkId) ?? [];
     // A substring would retain its whole request.
     if (known.length === 0) this.#addresses.set(structuredClone(checkId), known);

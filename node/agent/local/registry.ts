@@ -325,7 +325,7 @@ export class Registry {
     const placeholders = placeholdersFor(persisted.damagedChecks, new Map(this.state.serviceRecords()));
     this.state.unlabelledCheckFiles.push(...filesWithoutPlaceholder(persisted.damagedChecks, placeholders));
     for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
-    for (const { callers = [], checkId } of persisted.ttlStates.values())
+    for (const [checkId, callers] of persisted.callers)
       if (this.state.check(checkId)) for (const each of callers) this.state.recentCallers.add(checkId, each);
   }
 

@@ -7,6 +7,7 @@ import {
   SEARCH_HEADER,
   subjectOf,
 } from '../../../shared/http/virtual-agent.ts';
+import { callingHost } from '../../../shared/instances/calling-host.ts';
 import { isLocalAddress } from '../../../shared/instances/local-checks.ts';
 import { machineAt } from '../../../shared/instances/machine-checks.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
@@ -47,7 +48,8 @@ export function refuseOthersHeartbeat(request: HttpRequest, id: string): void {
   if (predecessors.length > 0 && predecessors.includes(callerOf(request))) throw mayBeOthers('check', id);
   const check = mark === undefined ? undefined : agent.checks().get(id);
   if (check === undefined) return;
-  if (mark !== GUESSED_ID && agent.recentCallers(id).includes(callerOf(request))) return;
+  if (mark !== GUESSED_ID && agent.recentCallers(id).includes(callingHost(request.callerAddress) ?? ''))
+    return;
   if (agent.isFloating(check.ServiceID)) refuseOtherHosts(request, 'check', id);
   else if (!fitsOwnCheck(request, id, agent.services().get(check.ServiceID)?.Address))
     throw mayBeOthers('check', id);
@@ -57,8 +59,7 @@ export function refuseOthersHeartbeat(request: HttpRequest, id: string): void {
 function fitsOwnCheck(request: HttpRequest, id: string, given = ''): boolean {
   const agent = agentOf(request);
   const address = given === '' || isLocalAddress(given) ? agent.address() : given;
-  // A caller on loopback is at its gateway's address.
-  const caller = request.callerAddress.split(VIA).find((each) => !isLocalAddress(each));
+  const caller = callingHost(request.callerAddress);
   if (caller === undefined || isAt(caller, address) || id.endsWith(`@${address}`)) return true;
   return agent.recentCallers(id).filter((each) => !isAt(each, address)).length >= CHANGING_ADDRESSES;
 }

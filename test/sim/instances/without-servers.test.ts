@@ -14,7 +14,7 @@ describe.each([
   ['a Worker', false],
 ])('through %s', (_, isLongRunning) => {
   /** The checks under test are at `client2`. */
-  const run = (work) =>
+  const run = (work, hasSecondGateway = false) =>
     SecuredCluster.run(
       async (cluster) => {
         const token = (await createTeams(cluster)).a.SecretID;
@@ -31,9 +31,14 @@ describe.each([
           await cluster.sleep(2000);
         };
         const forgetRoutes = async () => {
-          cluster.gateway('gateway').end();
-          const settings = { GATEWAY_TRUSTED_PROXIES: `${cluster.ipOf('gateway')}/32` };
-          cluster.restartGateway('gateway', settings, isLongRunning);
+          for (const name of hasSecondGateway ? ['gateway', 'gateway2'] : ['gateway']) {
+            cluster.gateway(name).end();
+            cluster.restartGateway(
+              name,
+              { GATEWAY_TRUSTED_PROXIES: `${cluster.ipOf(name)}/32` },
+              isLongRunning,
+            );
+          }
           await cluster.untilRouted();
         };
         const loseServers = async ({ others = [], afterMs = 30_000 } = {}) => {
@@ -55,7 +60,7 @@ describe.each([
         await work({ beat, cluster, forgetRoutes, from, loseServers, register });
       },
       undefined,
-      { hasDataDirs: true, listsClients: true },
+      { hasDataDirs: true, listsClients: true, hasSecondGateway },
     );
 
   test.each([
@@ -111,16 +116,26 @@ describe.each([
 
   test('an agent forgets former callers, but not the current one when it restarts', () =>
     run(async ({ beat, cluster, forgetRoutes, loseServers, register }) => {
-      await register(B, { Address: A }, { headers: OWN });
+      await register(B, { Address: A, Check: { TTL: '10s' } }, { headers: OWN });
       for (let i = 0; i < 16; i++) await beat(NAT);
       await cluster.sleep(2000);
       cluster.kill('client2');
+      await cluster.sleep(15_000);
       await cluster.restart('client2');
       await cluster.sleep(10_000);
       await forgetRoutes();
       await loseServers();
       expect([await beat(B), await beat(NAT)]).toEqual(['refused', 'applied']);
     }));
+
+  test("a caller on loopback is known by its gateway's address", () =>
+    run(async ({ beat, forgetRoutes, loseServers, register }) => {
+      await register('127.0.0.1', { Address: A }, { headers: OWN });
+      await forgetRoutes();
+      await loseServers();
+      const beatVia = (via) => beat('127.0.0.1', 'service:a-web', { via });
+      expect([await beatVia('gateway2'), await beatVia('gateway')]).toEqual(['refused', 'applied']);
+    }, true));
 
   test('the first host of a shared floating ID keeps its heartbeats behind NAT', () =>
     run(async ({ beat, forgetRoutes, loseServers, register }) => {
