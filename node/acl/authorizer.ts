@@ -35,6 +35,8 @@ export interface Authorizer {
   ruleFor(resource: Resource, name?: string): MergedRule | undefined;
   /** The rule that decides `allowsTree`. */
   ruleForTree(prefix: string): MergedRule | undefined;
+  /** The key rules whose names start with the prefix. Every other rule matches all keys with the prefix, or none. */
+  keyRulesUnder(prefix: string): readonly Rule[];
   /** Summarizes access (default: read) to a resource as `all`, `none` or a digest. Equal access yields equal keys. */
   visibilityKey(resource: Resource, access?: Access): string;
 }
@@ -54,6 +56,7 @@ export const ALL_ALLOWED: Authorizer = {
   allowsAnyWrite: true,
   ruleFor: () => undefined,
   ruleForTree: () => undefined,
+  keyRulesUnder: () => [],
   visibilityKey: () => 'all',
 };
 
@@ -92,6 +95,10 @@ class PolicyAuthorizer implements Authorizer {
     const above = rules.longestPrefix(prefix);
     if (above !== undefined && above.level !== 'write') return above;
     return rules.all.find((rule) => rule.name.startsWith(prefix) && rule.level !== 'write') ?? above;
+  }
+
+  keyRulesUnder(prefix: string): readonly Rule[] {
+    return this.#rulesOf('key').all.filter((rule) => rule.name.startsWith(prefix));
   }
 
   get allowsAnyWrite(): boolean {

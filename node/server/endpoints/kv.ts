@@ -16,7 +16,7 @@ import {
   setKeyIfUnchanged,
   unlockKey,
 } from '../../state/kv/kv.ts';
-import { entriesUnder, heldKeys, type KeyTest, keyEntry, keysStarting } from '../../state/kv/kv-queries.ts';
+import { entriesUnder, heldKeys, type KeyAccess, keyEntry, keysStarting } from '../../state/kv/kv-queries.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../commands/commands.ts';
 import type { HandlerResult, ReadHandler } from '../handlers.ts';
@@ -33,8 +33,8 @@ const kv = logCommand(
 
 export const kvHandlers = [
   readFromTables(kvGet, (tables, args) => keyEntry(tables, args.key)),
-  listing(kvList, (tables, { prefix }, canRead) => entriesUnder(tables, prefix, canRead)),
-  listing(kvListKeys, (tables, args, canRead) => keysStarting(tables, args.prefix, args.separator, canRead)),
+  listing(kvList, (tables, { prefix }, access) => entriesUnder(tables, prefix, access)),
+  listing(kvListKeys, (tables, args, access) => keysStarting(tables, args.prefix, args.separator, access)),
   readFromTables(internalLocks, heldKeys),
   writeByCommand(
     kvApply,
@@ -63,12 +63,15 @@ export const kvHandlers = [
 
 function listing<Args, Result>(
   endpoint: ReadEndpoint<Args, Result>,
-  list: (tables: Tables, args: Args, canRead?: KeyTest) => Steps<HandlerResult<NoInfer<Result>>>,
+  list: (tables: Tables, args: Args, access?: KeyAccess) => Steps<HandlerResult<NoInfer<Result>>>,
 ): ReadHandler<Args, Result> {
   return {
     ...readFromTables(endpoint, list),
     queryFiltered: (tables, args, { authorizer }) =>
-      list(tables, args, (key) => authorizer.allows('key', 'read', key)),
+      list(tables, args, {
+        canRead: (key) => authorizer.allows('key', 'read', key),
+        rulesUnder: (prefix) => authorizer.keyRulesUnder(prefix),
+      }),
   };
 }
 

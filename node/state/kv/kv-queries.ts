@@ -6,6 +6,7 @@ import { withLazyValue } from '../../lib/kv-values.ts';
 import { LazyList } from '../../lib/lazy-list.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { byteText, fromByteText, keysFrom } from '../collections/byte-text.ts';
+import type { KeyRange } from '../collections/ordered-map.ts';
 import { packedLength, packedToBase64 } from '../collections/packed-bytes.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { KvRecord } from '../records.ts';
@@ -33,17 +34,24 @@ function singleEntryOf(record: KvRecord): KvEntry {
   return withLazyValue(entryOf({ ...record, value: '' }), value.subarray());
 }
 
-/** Whether the caller may read the key. */
-export type KeyTest = (key: string) => boolean;
+/** Sorts after every byte of UTF-8, so a prefix followed by it is the end of the keys with that prefix. */
+const LAST_BYTE = '\xff';
+
+/** What the caller may read. */
+export interface KeyAccess {
+  canRead(key: string): boolean;
+  /** `canRead` is the same for two keys with this prefix if the same of these rules match them. */
+  rulesUnder(prefix: string): readonly { readonly name: string; readonly isPrefix: boolean }[];
+}
 
 /** All entries whose keys start with the prefix, ascending by bytes. */
 export function* entriesUnder(
   tables: Tables,
   prefix: string,
-  canRead?: KeyTest,
+  access?: KeyAccess,
 ): Steps<QueryResult<LazyList<KvEntry>>> {
   const records: KvRecord[] = [];
-  const found = yield* scanUnder(tables, prefix, canRead, (record) => records.push(record));
+  const found = yield* scanUnder(tables, prefix, access, (record) => records.push(record));
   return {
     ...found,
     value: LazyList.of(records, entryOf),
@@ -59,17 +67,19 @@ export function* keysStarting(
   tables: Tables,
   prefix: string,
   separator: string,
-  canRead?: KeyTest,
+  access?: KeyAccess,
 ): Steps<QueryResult<string[]>> {
   const value: string[] = [];
   let weightBytes = ENTRY_WEIGHT_BYTES;
   const prefixBytes = byteText(prefix);
   const separatorBytes = byteText(separator);
-  let folder: string | undefined;
-  const found = yield* scanUnder(tables, prefix, canRead, (record, key) => {
-    if (folder !== undefined && key.startsWith(folder)) return;
+  let folderEnd = '';
+  const found = yield* scanUnder(tables, prefix, access, (record, key) => {
+    if (folderEnd !== '' && key < folderEnd) return;
     const end = separator === '' ? -1 : key.indexOf(separatorBytes, prefixBytes.length);
-    folder = end < 0 ? undefined : key.slice(0, end + separatorBytes.length);
+    const folder = end < 0 ? undefined : key.slice(0, end + separatorBytes.length);
+    // Comparing with the folder's end takes half the time of `startsWith`.
+    folderEnd = folder === undefined ? '' : [folder, LAST_BYTE].join('');
     value.push(folder === undefined ? record.key : fromByteText(folder));
     weightBytes += folder === undefined ? 8 : 24 + folder.length;
   });
@@ -80,16 +90,39 @@ export function* keysStarting(
 function* scanUnder(
   tables: Tables,
   prefix: string,
-  canRead: KeyTest | undefined,
+  access: KeyAccess | undefined,
   visit: (record: KvRecord, keyBytes: string) => unknown,
 ): Steps<Omit<QueryResult<unknown>, 'value'>> {
   let [newest, isFiltered] = [0, false];
-  yield* tables.kv.scanInSteps(keysFrom(byteText(prefix)), (record, key) => {
-    if (record.modifyIndex > newest) newest = record.modifyIndex;
-    if (canRead === undefined || canRead(record.key)) visit(record, key);
-    else isFiltered = true;
-  });
+  const uniform = access && rangesOfEqualAccess(prefix, access);
+  for (const range of uniform ?? [keysFrom(byteText(prefix))]) {
+    let isReadable: boolean | undefined;
+    yield* tables.kv.scanInSteps(range, (record, key) => {
+      if (record.modifyIndex > newest) newest = record.modifyIndex;
+      if (isReadable === undefined || uniform === undefined) isReadable = access?.canRead(record.key) ?? true;
+      if (isReadable) visit(record, key);
+      else isFiltered = true;
+    });
+  }
   return { ...(yield* changesUnder(tables, prefix, newest)), isFiltered };
+}
+
+/** Each range costs a search of the table, even if it is empty. */
+const MAX_SPLITTING_RULES = 64;
+/** Rules match text, and ranges bytes. The two disagree on lone surrogates, which are stored as U+FFFD. */
+const AMBIGUOUS_IN_BYTES = /[\p{Surrogate}\ufffd]/u;
+
+/** Splits the keys with the prefix where a rule begins or ends. @returns undefined if each key must be checked */
+function rangesOfEqualAccess(prefix: string, access: KeyAccess): KeyRange[] | undefined {
+  const rules = [{ name: prefix, isPrefix: true }, ...access.rulesUnder(prefix)];
+  if (rules.length > MAX_SPLITTING_RULES || rules.some(({ name }) => AMBIGUOUS_IN_BYTES.test(name)))
+    return undefined;
+  const bounds = rules.flatMap(({ isPrefix, name }) => {
+    const from = byteText(name);
+    return [from, from + (isPrefix ? LAST_BYTE : '\0')];
+  });
+  const sorted = [...new Set(bounds)].sort();
+  return sorted.slice(0, -1).map((from, at) => ({ from, to: sorted[at + 1] }));
 }
 
 /** All keys that sessions hold, by session. */
