@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { renderJson } from '../../shared/formats/json.ts';
 import { renderInParts } from './json-parts.ts';
+import { LazyList } from './lazy-list.ts';
 
 const text = (value: unknown, pretty: boolean) =>
   [...renderInParts(value, pretty)].map((part) => part.text).join('');
@@ -55,6 +56,19 @@ describe.each([false, true])('chunked rendering, pretty: %s', (pretty) => {
       expect(Math.max(...parts.map((part) => part.text.length))).toBeLessThan(200_000);
     };
     await fc.assert(fc.property(node, holds), { seed: 1, numRuns: 60 });
+  });
+
+  test('matches renderJson for a lazy list that knows its sizes, and keeps chunks short', async () => {
+    const holds = (lengths: number[]) => {
+      const list = LazyList.of(lengths, (length) => ({ Text: 'é'.repeat(length) }), {
+        sizeOf: (length) => length,
+      });
+      const parts = [...renderInParts(list, pretty)].map((part) => part.text);
+      expect(parts.join('')).toBe(renderJson(list.all(), pretty));
+      expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(31_000);
+    };
+    const lengths = fc.array(fc.constantFrom(0, 100, 9000, 30_000), { maxLength: 100, size: 'max' });
+    await fc.assert(fc.property(lengths, holds), { seed: 1, numRuns: 30 });
   });
 
   test.each([null, undefined, 'x', 5, [undefined, null], new Date(0)])(

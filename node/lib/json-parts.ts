@@ -50,19 +50,22 @@ function* itemsInParts(container: object, pretty: boolean): Parts {
     return part(text.slice(start.length, -end.length), some.length);
   };
   let [group, groupSize]: [unknown[], number] = [[], 0];
-  for (let at = 0; at < items.length; at += MAX_SLICE_ITEMS)
+  const sizeAt = items instanceof LazyList ? items.sizeAt : undefined;
+  for (let at = 0; at < items.length;)
     for (const item of items.slice(at, at + MAX_SLICE_ITEMS)) {
-      const size = encodedSize(item, CHUNK_SIZE);
+      const size = sizeAt?.(at) ?? encodedSize(item, CHUNK_SIZE);
+      at++;
       if (group.length > 0 && groupSize + size > CHUNK_SIZE) {
         yield together(group);
         [group, groupSize] = [[], 0];
       }
-      const [name, member] = isList ? [undefined, item] : (item as [string, unknown]);
+      const member = isList ? item : (item as [string, unknown])[1];
       if (size <= CHUNK_SIZE || !isLarge(member)) {
         group.push(item);
         groupSize += size;
         continue;
       }
+      const name = isList ? undefined : (item as [string, unknown])[0];
       let before =
         (pretty ? '    ' : '') + (name === undefined ? '' : renderJson(name, false) + (pretty ? ': ' : ':'));
       for (const { lengthLeft, text } of itemsInParts(member as object, pretty)) {

@@ -13,15 +13,30 @@ export interface Sliceable<Item> {
 export class LazyList<Item> implements Sliceable<Item> {
   readonly length: number;
   readonly slice: (from: number, to: number) => Item[];
+  /** About the `encodedSize` of the item at an index, if its row tells that. */
+  readonly sizeAt: ((at: number) => number) | undefined;
 
-  private constructor(length: number, slice: (from: number, to: number) => Item[]) {
+  private constructor(
+    length: number,
+    slice: (from: number, to: number) => Item[],
+    sizeAt?: (at: number) => number,
+  ) {
     this.length = length;
     this.slice = slice;
+    this.sizeAt = sizeAt;
   }
 
-  /** @param rows must not change */
-  static of<Row, Item>(rows: readonly Row[], make: (row: Row) => Item): LazyList<Item> {
-    return new LazyList(rows.length, (from, to) => rows.slice(from, to).map(make));
+  /**
+   * @param rows must not change
+   * @param options `sizeOf` saves measuring each item
+   */
+  static of<Row, Item>(
+    rows: readonly Row[],
+    make: (row: Row) => Item,
+    { sizeOf }: { sizeOf?: (row: Row) => number } = {},
+  ): LazyList<Item> {
+    const sizeAt = sizeOf && ((at: number) => sizeOf(rows[at] as Row));
+    return new LazyList(rows.length, (from, to) => rows.slice(from, to).map(make), sizeAt);
   }
 
   all(): Item[] {

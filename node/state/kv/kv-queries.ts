@@ -54,7 +54,7 @@ export function* entriesUnder(
   const found = yield* scanUnder(tables, prefix, access, (record) => records.push(record));
   return {
     ...found,
-    value: LazyList.of(records, entryOf),
+    value: LazyList.of(records, entryOf, { sizeOf: weightOf }),
     weightBytes: ENTRY_WEIGHT_BYTES + 8 * records.length,
   };
 }
@@ -197,5 +197,5 @@ export function entryOf(record: KvRecord): KvEntry {
 const ENTRY_WEIGHT_BYTES = 160;
 
 function weightOf(record: KvRecord): number {
-  return ENTRY_WEIGHT_BYTES + Math.ceil(packedLength(record.value) * 1.34);
+  return ENTRY_WEIGHT_BYTES + record.key.length + Math.ceil(packedLength(record.value) * 1.34);
 }
