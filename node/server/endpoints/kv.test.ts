@@ -1,4 +1,7 @@
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { renderJson } from '../../../shared/formats/json.ts';
+import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import type { KvApplyArgs, KvVerb } from '../../rpc/endpoints.ts';
 import {
   catalogRegister,
@@ -10,7 +13,7 @@ import {
   sessionDestroy,
 } from '../../rpc/endpoints.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
-import { Harness } from '../testing/harness.ts';
+import { Harness, readHandler } from '../testing/harness.ts';
 import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
 
 let harness: Harness;
@@ -33,6 +36,18 @@ describe('an entry', () => {
     );
     put('set', 'k');
     expect(entry('k')).toMatchObject({ Value: null, Flags: 0 });
+  });
+
+  it.each([false, true])('with a large value is rendered as it is read, pretty: %s', async (pretty) => {
+    const holds = (length: number, key: string) => {
+      put('set', key, 'é<'.repeat(length), { flags: 2n ** 63n });
+      const result = expectSync(harness.readCache.current(readHandler(kvGet), { key }));
+      const { body } = result.json({ index: 1, knownLeader: true, lastContactMs: 0 }, pretty);
+      expect(Buffer.from(body as Uint8Array).toString()).toBe(renderJson([entry(key)], pretty));
+      expect(entry(key)).toBe(entry(key));
+    };
+    const property = fc.property(fc.integer({ min: 700, max: 100_000 }), fc.constantFrom('k', '<é>'), holds);
+    await fc.assert(property, { seed: 1, numRuns: 20 });
   });
 
   it('keeps its CreateIndex through updates but not through deletion', () => {

@@ -15,23 +15,24 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 
 /** The entry in a list of one; `[]` when the key is missing. */
-export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
+export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[] | LazyList<KvEntry>> {
   const bytes = byteText(key);
   const record = tables.kv.get(bytes);
   return {
-    value: record === undefined ? [] : [singleEntryOf(record)],
+    value: record === undefined ? [] : listOfOne(record),
     indexOf: (now) => record?.modifyIndex ?? tableIndex(now, 'kvs'),
     topics: [topic.kvKey(key)],
     weightBytes: record === undefined ? ENTRY_WEIGHT_BYTES : weightOf(record),
   };
 }
 
-/** A reader of the raw value needs no base64. */
-function singleEntryOf(record: KvRecord): KvEntry {
+/** A reader of the raw value needs no base64. JSON is rendered from a plain entry, which is twice as fast. */
+function listOfOne(record: KvRecord): KvEntry[] | LazyList<KvEntry> {
   const { value } = record;
-  if (typeof value === 'string') return entryOf(record);
+  if (typeof value === 'string') return [entryOf(record)];
   // A new view, because a body's gzip copy and digest are cached for as long as the body object lives.
-  return withLazyValue(entryOf({ ...record, value: '' }), value.subarray());
+  const lazy = withLazyValue(entryOf({ ...record, value: '' }), value.subarray());
+  return LazyList.of([record], entryOf, { all: [lazy] });
 }
 
 /** Sorts after every byte of UTF-8, so a prefix followed by it is the end of the keys with that prefix. */
