@@ -5,7 +5,7 @@ import type { Service } from '../../../shared/model/catalog.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
 import { withinDeadline } from '../../lib/deadline.ts';
-import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
+import { compilePattern, isQuickMatch, PatternError } from '../../lib/filter/pattern.ts';
 import { decodeUserEvent, EVENT_VERSION } from './event-payload.ts';
 
 /** Prefix of a user event's name in gossip. */
@@ -89,8 +89,14 @@ function matchesFilters(event: UserEvent, { nodeName, services, log }: EventLogO
     }
     return false;
   };
+  let textLength = nodeName.length + 1;
+  for (const [id, { Tags }] of candidates) {
+    textLength += id.length + 1;
+    if (tagFilter !== '') for (const tag of Tags ?? []) textLength += tag.length + 1;
+  }
   try {
-    return withinDeadline(matches, tooSlow);
+    const isQuick = isQuickMatch([nodeFilter, serviceFilter, tagFilter], textLength);
+    return isQuick ? matches() : withinDeadline(matches, tooSlow);
   } catch (error) {
     if (!(error instanceof PatternError)) throw error;
     log.error('failed to apply a filter of the event', { event: event.name, error: error.message });

@@ -105,6 +105,15 @@ describe('the event log', () => {
     expect(events.list().length).toBe(isKept ? 1 : 0);
   });
 
+  test.each(['ID', 'tag'])('a plain filter keeps its deadline on a very long %s', (kind) => {
+    // Without a short period, the library cannot cache its states.
+    const irregular = (7n ** 20_000n).toString(2).replaceAll('0', 'a');
+    const [text, filter] = [`${irregular.repeat(200)}${'a'.repeat(61)}x`, `a${'.'.repeat(60)}x$`];
+    services.set(kind === 'ID' ? text : 'web', { Tags: [text] });
+    hear(kind === 'ID' ? { serviceFilter: filter } : { serviceFilter: 'web', tagFilter: filter });
+    expect(events.list()).toEqual([]);
+  });
+
   test('keeps the newest 256, oldest first', () => {
     for (let i = 0; i < 300; i++) hear({ name: `e${i}` });
     const names = events.list().map(({ name }) => name);

@@ -4,7 +4,7 @@ import { type Random, randomUuid } from '../../../shared/env.ts';
 import { refused } from '../../../shared/errors.ts';
 import type { NewUserEvent, UserEvent } from '../../../shared/model/user-event.ts';
 import { withinDeadline } from '../../lib/deadline.ts';
-import { compilePattern, PatternError, tooLarge } from '../../lib/filter/pattern.ts';
+import { compilePattern, isQuickMatch, PatternError, tooLarge } from '../../lib/filter/pattern.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import { internalEventFire } from '../../rpc/endpoints.ts';
 import { EVENT_VERSION, encodeUserEvent } from './event-payload.ts';
@@ -34,7 +34,8 @@ function checkFilters({ nodeFilter, serviceFilter, tagFilter }: NewUserEvent): v
     for ([kind, pattern] of filters) compilePattern(pattern);
   };
   try {
-    if (filters.length > 0) withinDeadline(compileAll, () => tooLarge(pattern));
+    if (isQuickMatch([nodeFilter, serviceFilter, tagFilter], 0)) compileAll();
+    else withinDeadline(compileAll, () => tooLarge(pattern));
   } catch (error) {
     if (!(error instanceof PatternError)) throw error;
     throw refused(`Invalid ${kind} filter: ${error.message}`);

@@ -1,10 +1,11 @@
 import { hash } from 'node:crypto';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Node } from '../../../shared/model/catalog.ts';
 import { withinDeadline } from '../deadline.ts';
 import { compileFilter } from './apply.ts';
-import { compilePattern, interruptible, MAX_SOURCE_LENGTH } from './pattern.ts';
+import { compilePattern, interruptible, isQuickMatch, MAX_SOURCE_LENGTH, PatternError } from './pattern.ts';
 import { compileGroups } from './template-pattern.ts';
 
 /** The patterns differ, because equal ones are compiled once. */
@@ -103,5 +104,44 @@ describe('one-pass tables', () => {
     test('in a template', () => {
       expect(tableBytes(() => compileGroups(source))).toBeLessThan(500_000);
     });
+  });
+});
+
+describe('a quick match', () => {
+  test.each(['a{1000}', '(?i)a', '\\pL', '[\\x{100}-\\x{10ffff}]', 'é', 'a'.repeat(65)])(
+    'excludes %s',
+    (source) => {
+      expect(isQuickMatch(['a', source], 0)).toBe(false);
+    },
+  );
+
+  test('is bounded by the patterns and the texts together', () => {
+    expect(isQuickMatch(['', 'local-1.*', '^v\\d+$'], 5000)).toBe(true);
+    expect(isQuickMatch(['a'.repeat(64)], 5000)).toBe(false);
+    expect(isQuickMatch([''], 100_000)).toBe(false);
+  });
+
+  test('has at most two instructions for each character', async () => {
+    const piece = fc.constantFrom(
+      ...'a.*+?|^$()',
+      '()',
+      '(a|)',
+      '(a*)*',
+      '[^a-z]',
+      '\\d',
+      '\\.',
+      '{9}',
+      '(?i)',
+    );
+    const holds = (pieces: string[]) => {
+      const source = pieces.join('');
+      if (!isQuickMatch([source], 0)) return;
+      try {
+        expect(compilePattern(source).instructions).toBeLessThanOrEqual(2 * source.length + 4);
+      } catch (error) {
+        if (!(error instanceof PatternError)) throw error;
+      }
+    };
+    await fc.assert(fc.property(fc.array(piece, { maxLength: 20 }), holds), { seed: 1, numRuns: 2000 });
   });
 });

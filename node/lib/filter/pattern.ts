@@ -1,6 +1,6 @@
 /**
  * User-supplied regular expressions in RE2 syntax, as in Go and Consul. Matching takes linear time, but that and compiling
- * can still take seconds. Whoever serves a request runs both `withinDeadline`.
+ * can still take seconds. Whoever serves a request runs both `withinDeadline`, unless `isQuickMatch`.
  */
 
 import { RE2JSCompileException, RE2JSSyntaxException, RE2Set } from 're2js';
@@ -37,6 +37,26 @@ export function compilePattern(source: string): Pattern {
     (each, text) => each.match(text).length > 0,
   );
   return Object.assign(matches, { instructions: set.prog.numInst() });
+}
+
+/** No counted repetition, flags or Unicode classes, so that each character compiles to at most two instructions. */
+const PLAIN_SOURCE = /^(?:[\w .*+?|^$:/[\])-]|\((?!\?)|\\[.d-]){0,64}$/;
+/** The length of the patterns times that of the texts. The slowest patterns take a few milliseconds for this. */
+const MAX_QUICK_WORK = 100_000;
+/** What a character of text costs even with an empty pattern. */
+const FIXED_WORK = 2;
+
+/**
+ * Whether compiling these patterns and matching them is bounded by its input, and so needs no deadline.
+ *
+ * @param textLength of all texts together, with one more character for each
+ */
+export function isQuickMatch(sources: readonly string[], textLength: number): boolean {
+  const sourceLength = sources.reduce((sum, { length }) => sum + length, 0);
+  return (
+    (sourceLength + FIXED_WORK) * textLength <= MAX_QUICK_WORK &&
+    sources.every((source) => PLAIN_SOURCE.test(source))
+  );
 }
 
 /** A match that is interrupted may leave the library's caches half updated, so the next one compiles anew. */
