@@ -7,8 +7,9 @@ import { isLocalAddress } from './local-checks.ts';
  * A caller on loopback is at its gateway's address.
  *
  * @param caller an address, or `A via B`
- * @returns undefined if every address is a loopback one
+ * @returns a loopback address only if there is no other
  */
-export function callingHost(caller: string): string | undefined {
-  return caller.split(VIA).find((each) => !isLocalAddress(each));
+export function callingHost(caller: string): string {
+  const hops = caller.split(VIA);
+  return hops.find((each) => !isLocalAddress(each)) ?? hops[0] ?? '';
 }

@@ -102,6 +102,8 @@ export function createPersistence(
         continue;
       }
       log.debug('check state expired, not restoring', { check: state.checkId });
+      // It is the only copy of the callers until the next heartbeat.
+      if (state.callers?.length) continue;
       const path = statePath(state.checkId);
       files.remove(path).catch((error) => logWriteFailure(log, path, error));
     }

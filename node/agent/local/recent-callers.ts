@@ -11,8 +11,8 @@ export class RecentCallers {
 
   /** @param caller see `CallOptions.callerAddress` */
   add(checkId: string, caller: string | undefined): void {
-    const address = caller === undefined ? undefined : callingHost(caller);
-    if (address === undefined) return;
+    if (caller === undefined) return;
+    const address = callingHost(caller);
     const known = this.#addresses.get(checkId) ?? [];
     // A substring would retain its whole request.
     if (known.length === 0) this.#addresses.set(structuredClone(checkId), known);

@@ -48,8 +48,7 @@ export function refuseOthersHeartbeat(request: HttpRequest, id: string): void {
   if (predecessors.length > 0 && predecessors.includes(callerOf(request))) throw mayBeOthers('check', id);
   const check = mark === undefined ? undefined : agent.checks().get(id);
   if (check === undefined) return;
-  if (mark !== GUESSED_ID && agent.recentCallers(id).includes(callingHost(request.callerAddress) ?? ''))
-    return;
+  if (mark !== GUESSED_ID && agent.recentCallers(id).includes(callingHost(request.callerAddress))) return;
   if (agent.isFloating(check.ServiceID)) refuseOtherHosts(request, 'check', id);
   else if (!fitsOwnCheck(request, id, agent.services().get(check.ServiceID)?.Address))
     throw mayBeOthers('check', id);
@@ -60,7 +59,7 @@ function fitsOwnCheck(request: HttpRequest, id: string, given = ''): boolean {
   const agent = agentOf(request);
   const address = given === '' || isLocalAddress(given) ? agent.address() : given;
   const caller = callingHost(request.callerAddress);
-  if (caller === undefined || isAt(caller, address) || id.endsWith(`@${address}`)) return true;
+  if (isLocalAddress(caller) || isAt(caller, address) || id.endsWith(`@${address}`)) return true;
   return agent.recentCallers(id).filter((each) => !isAt(each, address)).length >= CHANGING_ADDRESSES;
 }
 

@@ -119,10 +119,12 @@ describe.each([
       await register(B, { Address: A, Check: { TTL: '10s' } }, { headers: OWN });
       for (let i = 0; i < 16; i++) await beat(NAT);
       await cluster.sleep(2000);
-      cluster.kill('client2');
-      await cluster.sleep(15_000);
-      await cluster.restart('client2');
-      await cluster.sleep(10_000);
+      for (const _ of [1, 2]) {
+        cluster.kill('client2');
+        await cluster.sleep(15_000);
+        await cluster.restart('client2');
+        await cluster.sleep(10_000);
+      }
       await forgetRoutes();
       await loseServers();
       expect([await beat(B), await beat(NAT)]).toEqual(['refused', 'applied']);
