@@ -2,7 +2,7 @@
  * The only source of time and randomness. All other code receives an `Env`, so a simulator can replace both.
  */
 
-import type { Signal } from './async/cancellation.ts';
+import type { Signal } from './async/signal.ts';
 
 /** A pending timer. Cancelling one that has fired or was cancelled before does nothing. */
 export interface Timer {

@@ -1,7 +1,7 @@
 /** The agent's response cache. Entries can be refreshed in the background by one blocking query each. */
 
-import type { Signal } from '../../shared/async/cancellation.ts';
 import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { valueSize } from '../../shared/collections/value-size.ts';
 import { type Env, until } from '../../shared/env.ts';

@@ -1,6 +1,7 @@
 /** Tracks blocking queries and aborts them on client disconnect or server shutdown. */
 
-import { CancellationSignal, type Signal } from '../../shared/async/cancellation.ts';
+import { CancellationSignal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import { Slots } from '../../shared/collections/slots.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Outgoing } from './message.ts';

@@ -1,7 +1,7 @@
 /** The request object passed to routes. The query and headers are parsed lazily. */
 
 import { isIP } from 'node:net';
-import type { Signal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { Admission } from '../../shared/callers/admission.ts';
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';

@@ -2,7 +2,7 @@
 
 import type { Backoff } from '../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../shared/async/blocking-loop.ts';
-import type { Signal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { Env } from '../../shared/env.ts';
 
 /** The parameters of a blocking query. */

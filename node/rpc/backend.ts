@@ -1,7 +1,7 @@
 /** How HTTP, DNS and the agent reach the servers, whether they are in this process or across the network. */
 
-import type { Signal } from '../../shared/async/cancellation.ts';
 import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { JsonBody } from './chunked-body.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 

@@ -1,7 +1,7 @@
 /** A client agent's backend, which sends every request to a server discovered through gossip. */
 
-import type { Signal } from '../../shared/async/cancellation.ts';
 import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import { randomInt, sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
 import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';

@@ -1,6 +1,6 @@
 /** The RPC client, with one multiplexed connection per peer. */
 
-import type { Signal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/formats/go-errors.ts';

@@ -1,6 +1,6 @@
 /** A client agent's requests in flight: notices slow ones, and takes them off a server that is no longer used. */
 
-import type { Signal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { SLOW_MS } from './leader-route.ts';
 import type { RpcRequest } from './messages.ts';

@@ -1,7 +1,8 @@
 /** Serves endpoint calls and snapshot transfers on the RPC port. */
 
 import { BurstPacer } from '../../shared/async/burst-pacer.ts';
-import { CancellationSignal, type Signal } from '../../shared/async/cancellation.ts';
+import { CancellationSignal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { Admission } from '../../shared/callers/admission.ts';
 import { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Clock } from '../../shared/env.ts';

@@ -1,7 +1,7 @@
 /** Tracks the current leader and lets callers wait for leadership changes. */
 
 import { BurstPacer } from '../../shared/async/burst-pacer.ts';
-import type { Signal } from '../../shared/async/cancellation.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { RaftEvent, RaftNode } from '../raft/types.ts';

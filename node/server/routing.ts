@@ -1,8 +1,8 @@
 /** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
 import { type BurstPacer, interruptionPacer } from '../../shared/async/burst-pacer.ts';
-import type { Signal } from '../../shared/async/cancellation.ts';
 import { resultWithin } from '../../shared/async/result-within.ts';
+import type { Signal } from '../../shared/async/signal.ts';
 import type { Env } from '../../shared/env.ts';
 import {
   type ConsulError,

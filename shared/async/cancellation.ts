@@ -3,6 +3,8 @@
  * matters with tens of thousands of blocking queries.
  */
 
+import type { Signal } from './signal.ts';
+
 type Listener = () => void;
 
 /** Allocates a set only for a second listener, because one is the common case. */
@@ -33,15 +35,6 @@ export class Cancellation {
     this.#listeners = undefined;
     for (const listener of now instanceof Set ? now : now === undefined ? [] : [now]) listener();
   }
-}
-
-/** The part of `AbortSignal` that a wait needs. */
-export interface Signal {
-  readonly aborted: boolean;
-  readonly reason: unknown;
-  throwIfAborted(): void;
-  addEventListener(type: 'abort', listener: Listener): void;
-  removeEventListener(type: 'abort', listener: Listener): void;
 }
 
 /** A cancellation with a reason, for code that takes an `AbortSignal` too. */

@@ -1,6 +1,6 @@
 /** `GET /v1/agent/service/hold/:id`: stays open, and rechecks the service when its caller disconnects. */
 
-import type { Signal } from '../../../shared/async/cancellation.ts';
+import type { Signal } from '../../../shared/async/signal.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { EVENT_STREAM_HEADERS, HOLD_PREFIX } from '../../../shared/http/held-requests.ts';
 import { permit } from '../authorize.ts';

@@ -1,6 +1,7 @@
 /** Tracks waiting blocking queries. Each settles once: with a result, an error, a timeout or an abort. */
 
-import type { Cancellation, Signal } from '../../../shared/async/cancellation.ts';
+import type { Cancellation } from '../../../shared/async/cancellation.ts';
+import type { Signal } from '../../../shared/async/signal.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { type Charge, ledger } from '../../../shared/load/ledger.ts';

@@ -3,8 +3,8 @@
  * ones.
  */
 
-import type { Signal } from '../../../shared/async/cancellation.ts';
 import type { MaybePromise } from '../../../shared/async/maybe-promise.ts';
+import type { Signal } from '../../../shared/async/signal.ts';
 import { refused } from '../../../shared/errors.ts';
 import { isSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
 import { type AclView, filterResult } from '../../rpc/access.ts';

@@ -3,7 +3,7 @@
  * between.
  */
 
-import type { Signal } from '../../../shared/async/cancellation.ts';
+import type { Signal } from '../../../shared/async/signal.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../../../shared/load/limits.ts';
