@@ -261,7 +261,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a gateway reports that nothing was changed after losing the response to an idempotent write',
     caughtBy: /false denial/,
-    from: 9,
+    from: 8,
     within: 60,
     edits: [
       {
@@ -400,7 +400,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a gateway coalesces a read with one that started earlier',
     caughtBy: /linearizability|read order|watch/,
-    from: 139,
+    from: 227,
     within: 100,
     edits: [
       SLOW_GATEWAY_RESPONSES,
