@@ -142,7 +142,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
 type Abort = (reason: UpstreamError) => void;
 
 /**
- * What an attempt holds until it has ended: its share of the agent's load, and its listeners. Workers cancel a request without
+ * The load accounting and abort listeners of an attempt in flight. Workers cancel a request without
  * running its callbacks, so there it leaves no count or listener in the pool.
  */
 class OpenAttempt {

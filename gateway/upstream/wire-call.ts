@@ -25,7 +25,7 @@ export class Refused extends Error {
   }
 }
 
-/** What the calls of one transport share. */
+/** State shared by the calls of one transport. */
 export interface CallHost {
   readonly fallback: Transport;
   readonly responseLimitBytes: number;
@@ -34,7 +34,7 @@ export interface CallHost {
   readonly timed: Slots<WireCall>;
 }
 
-/** A gateway holds one for each blocking query, so it keeps no closures, and the request only while it may be needed. */
+/** A gateway holds one for each blocking query, so it retains the request only if the HTTP fallback may need it. */
 export class WireCall implements StreamListener {
   readonly response: Promise<UpstreamResponse>;
   /** The monotonic deadline for the first byte. */

@@ -72,6 +72,7 @@ function isDerived(id: string, { ID, Service: name }: Service): boolean {
   return (at >= 0 && id.includes(ID.slice(at))) || id.endsWith(`@${ID}`);
 }
 
+/** The first hop, by which the leader knows a caller. Unlike `callingHost`, it may be a loopback address behind a gateway. */
 function callerOf({ callerAddress }: HttpRequest): string {
   return callerAddress.split(VIA)[0] ?? '';
 }

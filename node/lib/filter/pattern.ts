@@ -1,6 +1,6 @@
 /**
  * User-supplied regular expressions in RE2 syntax, as in Go and Consul. Matching takes linear time, but that and compiling
- * can still take seconds. Whoever serves a request runs both `withinDeadline`, unless `isQuickMatch`.
+ * can still take seconds. A request handler runs both `withinDeadline`, unless `isQuickMatch`.
  */
 
 import { RE2JSCompileException, RE2JSSyntaxException, RE2Set } from 're2js';
@@ -43,7 +43,7 @@ export function compilePattern(source: string): Pattern {
 const PLAIN_SOURCE = /^(?:[\w .*+?|^$:/[\])-]|\((?!\?)|\\[.d-]){0,64}$/;
 /** The length of the patterns times that of the texts. The slowest patterns take a few milliseconds for this. */
 const MAX_QUICK_WORK = 100_000;
-/** What a character of text costs even with an empty pattern. */
+/** The fixed cost per character of text, also for an empty pattern. */
 const FIXED_WORK = 2;
 
 /**

@@ -25,7 +25,7 @@ export interface BlockOptions {
   readonly permissionChange?: Cancellation | undefined;
 }
 
-/** What waiters wait for. */
+/** A query result that has blocking queries. */
 export interface Watched {
   readonly waiters: Set<Waiter<this>>;
 }

@@ -38,7 +38,7 @@ function listOfOne(record: KvRecord): KvEntry[] | LazyList<KvEntry> {
 /** Sorts after every byte of UTF-8, so a prefix followed by it is the end of the keys with that prefix. */
 const LAST_BYTE = '\xff';
 
-/** What the caller may read. */
+/** The caller's read permissions for keys. */
 export interface KeyAccess {
   canRead(key: string): boolean;
   /** `canRead` is the same for two keys with this prefix if the same of these rules match them. */
