@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { refused } from '../../../shared/errors.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
@@ -506,4 +506,17 @@ test('an agent error becomes the response', async () => {
     throw refused('config broken');
   };
   expect(await put('/v1/agent/reload')).toMatchObject({ status: 500, text: 'config broken' });
+});
+
+test("an application's loopback addresses do not open its check to another host's search", async () => {
+  server.agent.checkTable.set('ttl', localCheck('ttl'));
+  const callers = vi.spyOn(server.agent, 'recentCallers');
+  onTestFinished(() => callers.mockRestore());
+  const search = async (...recent) => {
+    callers.mockReturnValue(recent);
+    const headers = { 'X-Proconsul-Search': '1', 'X-Proconsul-Client-Address': '192.0.2.9' };
+    return (await send(server, 'PUT', '/v1/agent/check/pass/ttl', { headers })).status;
+  };
+  expect(await search('192.0.2.1', '192.0.2.2', '192.0.2.3')).toBe(200);
+  expect(await search('127.0.0.1', '::1', '192.0.2.3')).toBe(404);
 });

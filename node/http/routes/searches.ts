@@ -58,9 +58,9 @@ export function refuseOthersHeartbeat(request: HttpRequest, id: string): void {
 function fitsOwnCheck(request: HttpRequest, id: string, given = ''): boolean {
   const agent = agentOf(request);
   const address = given === '' || isLocalAddress(given) ? agent.address() : given;
-  const caller = callingHost(request.callerAddress);
-  if (isLocalAddress(caller) || isAt(caller, address) || id.endsWith(`@${address}`)) return true;
-  return agent.recentCallers(id).filter((each) => !isAt(each, address)).length >= CHANGING_ADDRESSES;
+  const isOwn = (caller: string) => isLocalAddress(caller) || isAt(caller, address);
+  if (isOwn(callingHost(request.callerAddress)) || id.endsWith(`@${address}`)) return true;
+  return agent.recentCallers(id).filter((each) => !isOwn(each)).length >= CHANGING_ADDRESSES;
 }
 
 /**
