@@ -212,7 +212,20 @@ describe('a restart', () => {
     const shown = (id: string) => `${second.checks().get(id)?.Status} ${second.checks().get(id)?.Output}`;
     expect([shown('good'), shown('late'), shown('silent')]).toEqual(['warning hm', 'critical ', 'critical ']);
     await second.stop();
-    expect(existsSync(pathOf('checks/state', 'late'))).toBe(false);
+  });
+
+  it('keeps the callers of a check until the check is gone', async () => {
+    const defined = { services: [], checks: [ttl({ Name: 'alive' })] };
+    const first = await startAgent(defined);
+    for (const address of ['192.0.2.1', '192.0.2.2'])
+      await first.updateTtl({ ...CALLER, address }, 'alive', 'passing', '');
+    await first.stop();
+    env.clock.advance(3_600_000);
+    const second = await startAgent(defined);
+    expect.soft(second.recentCallers('alive')).toEqual(['192.0.2.1', '192.0.2.2']);
+    await second.stop();
+    await (await startAgent()).stop();
+    expect(existsSync(pathOf('checks/state', 'alive'))).toBe(false);
   });
 
   it('prefers config file definitions and removes the persisted files they replace', async () => {
@@ -449,7 +462,7 @@ it('a heartbeat replaces a TTL state that was saved while the clock was ahead', 
   const persistence = createPersistence(dataDir, env.clock, silentLogger);
   for (const stepMs of [3_600_000, -3_600_000]) {
     env.clock.jump(stepMs);
-    persistence.saveTtlState('beat', 'passing', '', 10_000, { of: () => [] });
+    persistence.saveTtlState('beat', 'passing', '', 10_000, []);
   }
   await persistence.close();
   const { ttlStates } = await persistence.load();

@@ -20,7 +20,6 @@ import {
   encodeTtlState,
   type TtlState,
 } from './persisted-form.ts';
-import type { RecentCallers } from './recent-callers.ts';
 
 export interface Persistence {
   /** Each resolves when it is on disk and rejects with the file system's error. */
@@ -29,16 +28,17 @@ export interface Persistence {
   saveCheck(record: CheckRecord): Promise<void>;
   /** Also removes the check's TTL state. */
   removeCheck(checkId: string): Promise<void>;
+  removeTtlState(checkId: string): Promise<void>;
   /**
-   * Writes in the background and logs failures. Skipped if the stored state is the same and has over half its
-   * TTL left.
+   * Writes in the background and logs failures. Skipped if the stored state is the same, has these callers and has
+   * over half its TTL left.
    */
   saveTtlState(
     checkId: string,
     status: string,
     output: string,
     ttlMs: number,
-    recent: Pick<RecentCallers, 'of'>,
+    callers: readonly string[],
   ): void;
   load(): Promise<Persisted>;
   /** Resolves when everything is written. */
@@ -64,6 +64,7 @@ export const NO_PERSISTENCE: Persistence = {
   removeService: () => Promise.resolve(),
   saveCheck: () => Promise.resolve(),
   removeCheck: () => Promise.resolve(),
+  removeTtlState: () => Promise.resolve(),
   saveTtlState: () => {},
   load: () =>
     Promise.resolve({
@@ -93,22 +94,11 @@ export function createPersistence(
   const statePath = (id: string) => join(stateFolder, fileNameOf(id));
 
   async function loadTtlStates(): Promise<Pick<Persisted, 'ttlStates' | 'callers'>> {
-    const states = new Map<string, TtlState>();
     const nowS = clock.nowMs() / 1000;
     const found = await loadFolder(stateFolder, decodeTtlState, ({ checkId }) => checkId, 'check state');
-    for (const state of found.items) {
-      if (state.expiresAtS > nowS) {
-        states.set(state.checkId, state);
-        continue;
-      }
-      log.debug('check state expired, not restoring', { check: state.checkId });
-      // It is the only copy of the callers until the next heartbeat.
-      if (state.callers?.length) continue;
-      const path = statePath(state.checkId);
-      files.remove(path).catch((error) => logWriteFailure(log, path, error));
-    }
+    const unexpired = found.items.filter(({ expiresAtS }) => expiresAtS > nowS);
     return {
-      ttlStates: states,
+      ttlStates: new Map(unexpired.map((state) => [state.checkId, state])),
       callers: new Map(found.items.map(({ checkId, callers = [] }) => [checkId, callers])),
     };
   }
@@ -145,15 +135,19 @@ export function createPersistence(
       written.delete(id);
       await Promise.all([files.remove(checkPath(id)), files.remove(statePath(id))]);
     },
-    saveTtlState(checkId, status, output, ttlMs, recent) {
+    removeTtlState: (id) => files.remove(statePath(id)),
+    saveTtlState(checkId, status, output, ttlMs, callers) {
       const nowMs = clock.nowMs();
       const before = written.get(checkId);
-      const isSame = before?.status === status && before.output === output;
+      const isSame =
+        before?.status === status &&
+        before.output === output &&
+        callers.every((each) => before.callers?.includes(each));
       const leftMs = (before?.expiresAtS ?? 0) * 1000 - nowMs;
       // More than the TTL is left after the clock has been set back.
       if (isSame && leftMs > ttlMs / 2 && leftMs <= ttlMs) return;
       const expiresAtS = Math.floor((nowMs + ttlMs) / 1000);
-      const state = { checkId, status, output, expiresAtS, callers: recent.of(checkId) };
+      const state = { checkId, status, output, expiresAtS, callers };
       written.set(checkId, state);
       // No fsync: heartbeats are frequent, and the next one restores any state lost in a crash.
       const path = statePath(checkId);

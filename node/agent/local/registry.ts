@@ -99,7 +99,7 @@ export class Registry {
         status,
         truncated,
         definition.TTL / NS_PER_MS,
-        this.state.recentCallers,
+        this.state.recentCallers.of(checkId),
       );
   }
 
@@ -327,6 +327,7 @@ export class Registry {
     for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
     for (const [checkId, callers] of persisted.callers)
       if (this.state.check(checkId)) for (const each of callers) this.state.recentCallers.add(checkId, each);
+      else if (!persisted.hasDamagedServices) this.#forget(this.persistence.removeTtlState(checkId));
   }
 
   #restoreCheck({ isUnsynced, ...record }: CheckRecord, persisted: Persisted): void {
