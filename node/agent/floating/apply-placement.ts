@@ -16,7 +16,7 @@ import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService, TtlWait } from '../../../shared/model/floating.ts';
 import { requirePermitted } from '../../definitions/prepare.ts';
 import { isSameRemoval } from '../checks/redefinition.ts';
-import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
+import { type CheckRecord, type LocalPlacement, sharingOf } from '../local/local-state.ts';
 import type { Registry } from '../local/registry.ts';
 
 export interface PlacementOptions {
@@ -44,15 +44,8 @@ export function isOrphan(placement: LocalPlacement | undefined): boolean {
  */
 export function applyPlacement(options: PlacementOptions, placed: PlacedService): void {
   const { registry } = options;
-  const { id, generation, since, sharesId, sharedChecks, predecessors } = placed;
-  const floating: LocalPlacement = {
-    id,
-    generation,
-    since,
-    ...(sharesId && { sharesId }),
-    ...(sharedChecks && { sharedChecks }),
-    ...(predecessors && { predecessors }),
-  };
+  const { id, generation, since } = placed;
+  const floating: LocalPlacement = { id, generation, since, ...sharingOf(placed) };
   const applied = registry.state.placement(id)?.generation ?? generation;
   for (const { checkId, index } of placed.renewals ?? [])
     if (index > applied) registry.renewFloatingCheck(checkId);

@@ -9,11 +9,14 @@ import type { FloatingPart } from '../../../shared/model/floating.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { DefinitionFiles } from '../local/definition-files.ts';
+import type { Sharing } from '../local/local-state.ts';
 import type { Manifest } from '../manifest/manifest.ts';
+
+export type SavedPart = FloatingPart & { readonly sharing?: Sharing };
 
 interface SavedOrphans {
   /** Each item is a service with its sidecar. */
-  readonly orphans: readonly FloatingPart[][];
+  readonly orphans: readonly SavedPart[][];
   /** The cluster to which they were on offer. */
   readonly successor?: ClusterIdentity | undefined;
 }
@@ -23,7 +26,7 @@ export interface OrphanStore {
   load(): Promise<SavedOrphans>;
   save(saved: SavedOrphans): Promise<void>;
   /** Writes a file that is never loaded. It names no successor, so any cluster gets it once it is renamed. */
-  setAside(orphans: readonly FloatingPart[][], suffix: string): Promise<void>;
+  setAside(orphans: readonly SavedPart[][], suffix: string): Promise<void>;
 }
 
 const packr = createPackr(AUTO_INT64);
@@ -58,7 +61,7 @@ export function decodeOrphans(text: string): SavedOrphans {
   const successor = parseIdentity(identity);
   if (identity !== undefined && successor === undefined) throw new Error('its third line names no cluster');
   // The checksum shows that an agent wrote it.
-  return { orphans: packr.unpack(Buffer.from(body, 'base64')) as FloatingPart[][], successor };
+  return { orphans: packr.unpack(Buffer.from(body, 'base64')) as SavedPart[][], successor };
 }
 
 function encodeOrphans({ orphans, successor }: SavedOrphans): string {

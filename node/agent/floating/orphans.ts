@@ -11,6 +11,7 @@ import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf, SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
 import { isDenied, withAnyToken } from '../anti-entropy/messages.ts';
+import { sharingOf } from '../local/local-state.ts';
 import {
   applyPlacement,
   isOrphan,
@@ -18,7 +19,7 @@ import {
   type PlacementOptions,
   removePlacement,
 } from './apply-placement.ts';
-import type { OrphanStore } from './orphan-file.ts';
+import type { OrphanStore, SavedPart } from './orphan-file.ts';
 
 export interface OrphansOptions extends PlacementOptions {
   readonly env: Env;
@@ -65,7 +66,14 @@ export class Orphans {
       const id = parts[0]?.service.ID ?? '';
       this.#queue.add(id);
       if (parts.every(({ service }) => registry.state.service(service.ID) === undefined))
-        applyPlacement(this.#options, { id, node, generation: ORPHANED, since: ORPHANED, parts });
+        applyPlacement(this.#options, {
+          ...parts[0]?.sharing,
+          id,
+          node,
+          generation: ORPHANED,
+          since: ORPHANED,
+          parts,
+        });
     }
     if (this.#queue.size > 0) await this.settle();
   }
@@ -103,7 +111,7 @@ export class Orphans {
     this.#timer ??= repeat(env.clock, OFFER_INTERVAL_MS, () => this.#round(), 0);
     if (this.#isSaved) return;
     this.#isSaved = true;
-    const orphans = ids.map((id) => this.#partsOf(id));
+    const orphans = ids.map((id) => this.#savedPartsOf(id));
     await store.save({ orphans, successor: this.#savedFor ?? cluster?.() }).catch((error: unknown) => {
       this.#isSaved = false;
       log.error('failed to save orphaned floating services', { error: messageOf(error) });
@@ -159,7 +167,7 @@ export class Orphans {
     const ids = [...this.#queue].filter((id) => this.#has(id));
     if (savedFor && createdMs && createdMs < savedFor.createdMs && ids.length > 0) {
       await store.setAside(
-        ids.map((id) => this.#partsOf(id)),
+        ids.map((id) => this.#savedPartsOf(id)),
         savedFor.id,
       );
       for (const id of ids) if (this.#has(id)) removePlacement(registry, id);
@@ -197,6 +205,11 @@ export class Orphans {
     const { state } = this.#options.registry;
     const records = [...state.placedIds(id)].flatMap((serviceId) => state.service(serviceId) ?? []);
     return records.sort((a, b) => Number(a.isSidecar) - Number(b.isSidecar));
+  }
+
+  #savedPartsOf(id: string): SavedPart[] {
+    const sharing = sharingOf(this.#options.registry.state.placement(id) ?? {});
+    return this.#partsOf(id).map((part) => ({ ...part, sharing }));
   }
 
   #partsOf(id: string): FloatingPart[] {

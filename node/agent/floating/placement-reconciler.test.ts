@@ -10,6 +10,7 @@ import { sleep } from '../../../shared/env.ts';
 import { permissionDenied, toConsulError } from '../../../shared/errors.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
 import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
@@ -528,4 +529,13 @@ it("still knows that hosts share the ID of a lost cluster's service", async () =
   await settle();
   n1.clusterReplaced();
   expect(n1.sharingInstance('check', 'alive')?.ID).toBe('web');
+  await eventually(() => expect(readdirSync(folder)).toContain('orphaned-services'));
+  await n1.stop();
+  const unreachable = () => Promise.reject(new Error('no servers'));
+  const restarted = await startAgent('n1', {
+    dataDir: folder,
+    backend: { ...backend, read: unreachable, write: unreachable },
+  });
+  expect(restarted.services().has('web')).toBe(true);
+  expect(restarted.sharingInstance('check', 'alive')?.ID).toBe('web');
 });

@@ -34,16 +34,24 @@ export interface ServiceRecord {
 export const MIN_PLACEMENTS = 64;
 
 /** The placement under which this agent runs a floating service. */
-export interface LocalPlacement {
+export interface LocalPlacement extends Sharing {
   /** The floating service's ID. For a sidecar, the ID of its parent. */
   readonly id: string;
   /** See `FloatingPlace`. */
   readonly generation: number;
   /** See `PlacedService`. */
   readonly since: number;
-  readonly sharesId?: boolean;
-  readonly sharedChecks?: readonly string[];
-  readonly predecessors?: PlacedService['predecessors'];
+}
+
+/** Which other hosts use a placement's IDs. */
+export type Sharing = Pick<PlacedService, 'sharesId' | 'sharedChecks' | 'predecessors'>;
+
+export function sharingOf({ predecessors, sharedChecks, sharesId }: Sharing): Sharing {
+  return {
+    ...(sharesId && { sharesId }),
+    ...(sharedChecks && { sharedChecks }),
+    ...(predecessors && { predecessors }),
+  };
 }
 
 /** Whether hosts share the ID of the placement's service, or of this check. */
