@@ -80,6 +80,12 @@ export function identify(
     return fromPredecessor(question, newest) ?? { id: newest.id, copies: copiesLike(newest, own) };
   if (isShared && action !== 'read')
     return fitting.length > 0 ? severalFit(question, fitting) : noneFits(question, present);
+  if (action === 'heartbeat' && fitting.length === 0) {
+    const unserved = callersOf(question, [...inState(own, 'dead', 'outside'), ...absent], false);
+    // The caller's own check is out of reach, and the remaining one is another host's unless it has registered that.
+    if (unserved.length > 0 && callersOf(question, present, true).length === 0)
+      return { id, copies: unserved };
+  }
   const copies = isShared ? own.filter((copy) => copy.id === id) : own;
   const [only] = inState(copies, 'floating');
   return (only && fromPredecessor(question, only)) ?? { id: only?.id ?? id, copies };
@@ -136,7 +142,11 @@ function registered(
     return { id, copies: plain, retired, namesakes, isChosen: !registration.isIdOmitted };
   }
   const [same] = here;
-  if (same !== undefined)
+  // An unavailable agent's instance becomes floating, and must not take the ID of another host's floating service.
+  const isTaken =
+    inState(here, 'floating', 'live').length === 0 &&
+    inState([...present, ...untouchable], 'floating').some((copy) => copy.id === same?.id);
+  if (same !== undefined && !isTaken)
     return { id: same.id, copies: own.filter((copy) => copy.id === same.id && isHere(copy)) };
 
   const replaceable = present.filter(({ address, hasCheck }) => !hasCheck || isAnyHost(address));
@@ -151,7 +161,7 @@ function registered(
   const stored = freeId(derivedId(id, Address), [...namesakes, ...untouchable]);
   return {
     id: stored,
-    copies: replaced.filter((copy) => copy.id === stored),
+    copies: [...replaced.filter((copy) => copy.id === stored), ...here],
     retired: replaced.filter((copy) => copy.id !== stored),
     namesakes,
   };

@@ -141,12 +141,7 @@ function decide(
 
   const { agents, dropped, floating } = resolution;
   const warnings = [...resolution.warnings];
-  const drops = dropped.map(({ isFinal, node }) => ({
-    node,
-    kind: question.kind,
-    id: resolution.id,
-    isFinal,
-  }));
+  const drops = dropped.map(({ id, isFinal, node }) => ({ node, kind: question.kind, id, isFinal }));
   if (isOfNode || agents.length > 0)
     return { drops, outcome: { direction: directionOf(tables, question, resolution), warnings } };
   if (floating !== undefined && learnsOnlyByRequest(parts, request, floating))

@@ -25,10 +25,12 @@ const MAX_DEPARTURE_LENGTH = 2048;
 
 type Left = Extract<AbsentItem, { fate: 'left' }>;
 
-/** The departed agents' items with exactly this ID. */
+/** The departed agents' items with exactly this ID. A check goes with its service. */
 export function departuresOf(tables: Tables, item: string): Departure[] {
   if (!hasTable(tables)) return formerDepartures.departuresOf(tables, item);
-  return leftWith(tables, item).map(({ departure }) => departure);
+  return leftWith(tables, item)
+    .map(({ departure }) => departure)
+    .filter(({ ID, nodeId }) => !isRemovedAt(tables, nodeId, itemKey('service', ID)));
 }
 
 export function departureAt(tables: Tables, node: string, item: string): Departure | undefined {

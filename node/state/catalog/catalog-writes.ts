@@ -55,6 +55,7 @@ import {
   currentParts,
   floatingOn,
   isPlacedCheck,
+  noteLocalTtl,
   placedHere,
   requirePlaced,
   storeFloating,
@@ -80,6 +81,7 @@ export function* register(change: Change, request: RegisterRequest): Steps<void>
     prefixed('failed inserting service: ', () => ensureService(change, request.Node, service));
   }
   for (const check of checksIn(request)) {
+    if (check.Type === 'ttl') noteLocalTtl(change, request.Node, check.CheckID);
     yield* ensureCheckOf(change, request.Node, check);
     yield;
   }

@@ -1,4 +1,4 @@
-/** Whose heartbeats reach an agent-local, shared or replaced check while no server can tell, with default-deny ACLs. */
+/** Whose heartbeats reach an agent-local, shared or replaced check while its agent or the servers are down, with default-deny ACLs. */
 
 import { describe, expect, test } from 'vitest';
 import { CLIENTS, SERVERS, SecuredCluster } from '../secured/cluster.ts';
@@ -7,6 +7,7 @@ import { createTeams } from '../secured/teams.ts';
 const [A, B, NAT, OPERATOR] = ['192.0.2.1', '192.0.2.2', '198.51.100.1', '198.51.100.9'];
 const Check = { TTL: '1h', Status: 'passing' };
 const OWN = ['X-Proconsul-Node', 'client2'];
+const UNKNOWN = expect.stringMatching(/^404 Unknown check ID/);
 const FLOATING = { via: 'client2', headers: ['X-Proconsul-Floating', '1'] };
 
 describe.each([
@@ -57,7 +58,7 @@ describe.each([
           return status === 503 && text.startsWith('Could not determine') ? 'refused' : `${status} ${text}`;
         };
         await forgetRoutes();
-        await work({ beat, cluster, forgetRoutes, from, loseServers, register });
+        await work({ beat, cluster, forgetRoutes, from, loseServers, register, token });
       },
       undefined,
       { hasDataDirs: true, listsClients: true, hasSecondGateway },
@@ -81,6 +82,56 @@ describe.each([
         ]);
       }),
   );
+
+  test.each(['is down', 'has left'])(
+    "a floating check is spared by another host's later agent-local one, whose agent %s",
+    (fate) =>
+      run(async ({ beat, cluster, forgetRoutes, loseServers, register }) => {
+        await register(A, {}, FLOATING);
+        await register(B, {}, { via: 'client1' });
+        if (fate === 'has left') {
+          await cluster.agent('client1').lan.leave();
+          await cluster.sleep(10_000);
+          await register(A, { Tags: ['edited'] });
+        }
+        await forgetRoutes();
+        await loseServers({ others: ['client1'] });
+        expect([await beat(B), await beat(A), await beat(B)]).toEqual(['refused', 'applied', 'refused']);
+      }),
+  );
+
+  describe.each([
+    ['a floating', FLOATING],
+    ['an agent-local', { via: 'client2' }],
+  ])('with servers, %s check', (_, call) => {
+    test.each(['is dead', 'has left'])('is spared by a host whose agent %s', (fate) =>
+      run(async ({ beat, cluster, from, register }) => {
+        await register(A, {}, call);
+        await register(B, {}, { via: 'client1' });
+        if (fate === 'has left') await cluster.agent('client1').lan.leave();
+        cluster.kill('client1');
+        await cluster.sleep(30_000);
+        expect([await beat(B), await beat(A), await beat(NAT)]).toEqual([UNKNOWN, 'applied', 'applied']);
+        await from(OPERATOR, 'service/deregister/a-web', { headers: ['X-Proconsul-Node', 'client1'] });
+        expect(await beat(B)).toBe('applied');
+      }),
+    );
+  });
+
+  test('a host whose agent has died registers again beside a floating service with its default ID', () =>
+    run(async ({ beat, cluster, register, token }) => {
+      await register(A, {}, FLOATING);
+      await register(B, {}, { via: 'client1' });
+      cluster.kill('client1');
+      await cluster.sleep(30_000);
+      await register(B);
+      const { text } = await cluster.call('GET', 'catalog/service/a-web', { token });
+      expect(JSON.parse(text).map(({ ServiceAddress, ServiceID }) => [ServiceID, ServiceAddress])).toEqual([
+        ['a-web', A],
+        [`a-web@${B}`, B],
+      ]);
+      expect([await beat(A), await beat(B)]).toEqual(['applied', '200 ']);
+    }));
 
   test('an agent-local check still serves its own callers, and everyone may read it', () =>
     run(async ({ beat, cluster, forgetRoutes, from, loseServers, register }) => {
