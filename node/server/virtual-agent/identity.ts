@@ -161,7 +161,11 @@ function registered(
   const stored = freeId(derivedId(id, Address), [...namesakes, ...untouchable]);
   return {
     id: stored,
-    copies: [...replaced.filter((copy) => copy.id === stored), ...here],
+    copies: [
+      ...replaced.filter((copy) => copy.id === stored),
+      ...here,
+      ...inState(own, 'left').filter(isHere),
+    ],
     retired: replaced.filter((copy) => copy.id !== stored),
     namesakes,
   };

@@ -74,14 +74,16 @@ export function* register(change: Change, request: RegisterRequest): Steps<void>
   const { tables } = change;
   if (request.Floating !== undefined) requirePlaced(tables, request.Node, request.Floating);
   if (request.UnlessFloating === true) requireNothingPlaced(tables, request.Node);
+  const checks = checksIn(request);
+  // This comes first, while a returning agent's departures show that the IDs were already shared.
+  for (const { CheckID, Type } of checks) if (Type === 'ttl') noteLocalTtl(change, request.Node, CheckID);
   admitRegistration(tables, request);
   yield* registerNode(change, request);
   const { Service: service } = request;
   if (service !== null && service !== undefined) {
     prefixed('failed inserting service: ', () => ensureService(change, request.Node, service));
   }
-  for (const check of checksIn(request)) {
-    if (check.Type === 'ttl') noteLocalTtl(change, request.Node, check.CheckID);
+  for (const check of checks) {
     yield* ensureCheckOf(change, request.Node, check);
     yield;
   }

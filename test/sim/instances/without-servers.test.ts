@@ -118,19 +118,44 @@ describe.each([
     );
   });
 
-  test('a host whose agent has died registers again beside a floating service with its default ID', () =>
-    run(async ({ beat, cluster, register, token }) => {
+  test.each(['is dead', 'has left'])(
+    'a host whose agent %s registers again beside a floating service with its default ID',
+    (fate) =>
+      run(async ({ beat, cluster, register, token }) => {
+        await register(A, {}, FLOATING);
+        await register(B, {}, { via: 'client1' });
+        if (fate === 'has left') await cluster.agent('client1').lan.leave();
+        cluster.kill('client1');
+        await cluster.sleep(30_000);
+        await register(B);
+        await cluster.restart('client1');
+        await cluster.sleep(30_000);
+        const { text } = await cluster.call('GET', 'catalog/service/a-web', { token });
+        expect(
+          JSON.parse(text)
+            .map(({ ServiceAddress, ServiceID }) => [ServiceID, ServiceAddress])
+            .sort(),
+        ).toEqual([
+          ['a-web', A],
+          [`a-web@${B}`, B],
+        ]);
+        expect([await beat(A), await beat(B)]).toEqual(['applied', '200 ']);
+      }),
+  );
+
+  test('a floating check keeps its callers when the agent that shares its ID restarts', () =>
+    run(async ({ beat, cluster, forgetRoutes, loseServers, register }) => {
       await register(A, {}, FLOATING);
       await register(B, {}, { via: 'client1' });
+      await cluster.agent('client1').lan.leave();
       cluster.kill('client1');
       await cluster.sleep(30_000);
-      await register(B);
-      const { text } = await cluster.call('GET', 'catalog/service/a-web', { token });
-      expect(JSON.parse(text).map(({ ServiceAddress, ServiceID }) => [ServiceID, ServiceAddress])).toEqual([
-        ['a-web', A],
-        [`a-web@${B}`, B],
-      ]);
-      expect([await beat(A), await beat(B)]).toEqual(['applied', '200 ']);
+      await beat(NAT);
+      await cluster.restart('client1');
+      await cluster.sleep(30_000);
+      await forgetRoutes();
+      await loseServers({ others: ['client1'] });
+      expect([await beat(B), await beat(NAT)]).toEqual(['refused', 'applied']);
     }));
 
   test('an agent-local check still serves its own callers, and everyone may read it', () =>
