@@ -46,6 +46,9 @@ const PROXY_PORT = 18_128;
 const PROXY = `http://${HOST_ADDRESS}:${PROXY_PORT}`;
 const BUILD_ARGS = { BASE_IMAGE: 'stand-in', http_proxy: PROXY, https_proxy: PROXY };
 
+/** The upgrade builds two images, one with its own dependencies, while other tests share the cores. */
+const UPGRADE_TIMEOUT_MS = 2_700_000;
+
 const PROGRAMS = {
   prometheus: join(ROOT, '.cache/programs/prometheus'),
   promtool: join(ROOT, '.cache/programs/promtool'),
@@ -364,14 +367,18 @@ describe.runIf(canRun)('Docker', () => {
 
   if (TIER === 'default') return;
 
-  test('git pull and up upgrade 0.8.0 with its volumes, and its snapshot restores a new installation', async () => {
-    expect(await shell(steps.UPGRADE_STEPS)).toMatchInlineSnapshot(`
+  test(
+    'git pull and up upgrade 0.8.0 with its volumes, and its snapshot restores a new installation',
+    async () => {
+      expect(await shell(steps.UPGRADE_STEPS)).toMatchInlineSnapshot(`
       "containers kept: 0
       earlier samples: kept
       restored, with the old token: front
       "
     `);
-  });
+    },
+    UPGRADE_TIMEOUT_MS,
+  );
 
   test('undo reverts a bulk deletion after a crash of the leader and down', async () => {
     expect(await shell(steps.UNDO_STEPS)).toMatchInlineSnapshot(`
