@@ -1,4 +1,8 @@
-/** Applications keep registering and sending heartbeats through two gateways while the cluster is upgraded by the guide. */
+/**
+ * Applications keep registering and sending heartbeats through two gateways while the cluster is upgraded by the guide.
+ *
+ * @module-tag faults
+ */
 
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
