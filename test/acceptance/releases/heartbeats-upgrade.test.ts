@@ -2,6 +2,7 @@
  * Applications keep registering and sending heartbeats through two gateways while the cluster is upgraded by the guide.
  *
  * @module-tag faults
+ * @module-tag nightly
  */
 
 import { expect, test } from 'vitest';
