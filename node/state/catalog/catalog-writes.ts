@@ -55,7 +55,6 @@ import {
   currentParts,
   floatingOn,
   isPlacedCheck,
-  noteLocalTtl,
   placedHere,
   requirePlaced,
   storeFloating,
@@ -64,6 +63,7 @@ import {
 import { withImpliedAddress } from './implied-address.ts';
 import { raiseInstance } from './instance-changes.ts';
 import { removeInstance, storeInstance, touchInstance } from './instances.ts';
+import { newlySharing } from './shared-ids.ts';
 
 /**
  * Writes a node, its service and its checks. Unchanged parts keep their indexes.
@@ -76,7 +76,11 @@ export function* register(change: Change, request: RegisterRequest): Steps<void>
   if (request.UnlessFloating === true) requireNothingPlaced(tables, request.Node);
   const checks = checksIn(request);
   // This comes first, while a returning agent's departures show that the IDs were already shared.
-  for (const { CheckID, Type } of checks) if (Type === 'ttl') noteLocalTtl(change, request.Node, CheckID);
+  for (const { CheckID, Type } of checks) {
+    const sharing = Type === 'ttl' ? newlySharing(tables, request.Node, CheckID) : undefined;
+    // Its agent reads the placement again only for a new generation.
+    if (sharing !== undefined) storeFloating(change, { ...sharing, generation: change.index });
+  }
   admitRegistration(tables, request);
   yield* registerNode(change, request);
   const { Service: service } = request;

@@ -8,7 +8,7 @@ import {
   type RegisterRequest,
   type Service,
 } from '../../../shared/model/catalog.ts';
-import { type ItemKind, itemKey } from '../../../shared/model/final-removals.ts';
+import { itemKey } from '../../../shared/model/final-removals.ts';
 import type {
   FloatingPart,
   FloatingPlace,
@@ -41,6 +41,7 @@ import { departuresOf } from './absent-items.ts';
 import { serviceRecord } from './catalog-records.ts';
 import { raiseInstance } from './instance-changes.ts';
 import { touchHealth } from './instances.ts';
+import { sharedChecksOf, sharesServiceId } from './shared-ids.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
@@ -359,12 +360,7 @@ export function placedServices(
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
   const { id, node, generation, since, waits, renewals, gateway, origin } = record;
-  const sharedChecks = [
-    ...new Set([
-      ...sharedIdsOf(record, 'check'),
-      ...ttlIdsOf(record).filter((each) => isAlsoLocal(tables, node, each)),
-    ]),
-  ];
+  const sharedChecks = sharedChecksOf(tables, record);
   return {
     id,
     node,
@@ -378,47 +374,6 @@ export function placedService(tables: Tables, record: FloatingRecord): PlacedSer
     ...(sharedChecks.length > 0 && { sharedChecks }),
     ...(origin?.predecessors && { predecessors: [...origin.predecessors] }),
   };
-}
-
-/**
- * Call it before an agent's own TTL check is stored. If that is the first to share the ID of a floating one, the assigned agent
- * must read its placement again, to know that without the servers.
- */
-export function noteLocalTtl(change: Change, node: string, checkId: string): void {
-  const { index, tables } = change;
-  const record = tables.floatingByCheck.get(nameKey(checkId));
-  if (record === undefined || nameKey(record.node) === nameKey(node) || clusterLevel(tables) < 11) return;
-  if (ttlIdsOf(record).includes(checkId) && !isAlsoLocal(tables, record.node, checkId))
-    storeFloating(change, { ...record, generation: index });
-}
-
-function ttlIdsOf({ parts }: FloatingRecord): string[] {
-  return parts.flatMap(({ checks }) =>
-    checks.flatMap(({ check }) => (check.Type === 'ttl' ? check.CheckID : [])),
-  );
-}
-
-/** Whether another agent than the assigned one has a TTL check with this ID, or has left with one. */
-function isAlsoLocal(tables: Tables, assigned: string, checkId: string): boolean {
-  if (clusterLevel(tables) < 11) return false;
-  let isFound = departuresOf(tables, itemKey('check', checkId)).length > 0;
-  tables.nodesByCheckId.scan(keysUnder(nameKey(checkId)), (node) => {
-    isFound ||=
-      node !== nameKey(assigned) && tables.checks.get(compoundKey(node, nameKey(checkId)))?.Type === 'ttl';
-    return !isFound;
-  });
-  return isFound;
-}
-
-export function sharesServiceId(record: FloatingRecord): boolean {
-  return sharedIdsOf(record, 'service').length > 0;
-}
-
-function sharedIdsOf({ origin }: FloatingRecord, kind: ItemKind): string[] {
-  const prefix = itemKey(kind, '');
-  return (
-    origin?.sharedIds?.flatMap((item) => (item.startsWith(prefix) ? item.slice(prefix.length) : [])) ?? []
-  );
 }
 
 export function currentParts(tables: Tables, { node, parts }: FloatingRecord): FloatingPart[] {
