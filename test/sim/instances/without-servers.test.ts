@@ -158,6 +158,28 @@ describe.each([
       expect([await beat(B), await beat(NAT)]).toEqual(['refused', 'applied']);
     }));
 
+  test("a caller at an absent agent's instance reaches the floating check that it has registered", () =>
+    run(async ({ beat, cluster, register }) => {
+      await register(A, {}, FLOATING);
+      await register(B, { Address: A });
+      await register(B, {}, { via: 'client1' });
+      cluster.kill('client1');
+      await cluster.sleep(30_000);
+      expect(await beat(B)).toBe('applied');
+    }));
+
+  test('a floating check accepts any caller again once the other check is gone, and it has been edited', () =>
+    run(async ({ beat, cluster, forgetRoutes, from, loseServers, register }) => {
+      await register(A, {}, FLOATING);
+      await register(B, {}, { via: 'client1' });
+      await from(B, 'service/deregister/a-web', { via: 'client1' });
+      await cluster.sleep(2000);
+      await register(A, { Tags: ['edited'] });
+      await forgetRoutes();
+      await loseServers();
+      expect(await beat(OPERATOR)).toBe('applied');
+    }));
+
   test('an agent-local check still serves its own callers, and everyone may read it', () =>
     run(async ({ beat, cluster, forgetRoutes, from, loseServers, register }) => {
       const direct = { via: 'client2' };
