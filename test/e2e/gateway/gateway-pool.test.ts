@@ -88,6 +88,8 @@ test('a deregistered service is gone everywhere', async () => {
   expect(await put('/v1/agent/service/deregister/api-19')).toBe(200);
   await eventually(async () => (await ownersOf('api-19')).length === 0, 'gone');
   expect(await listed(gateway)).not.toContain('api-19');
+  // An agent learns of a removal after its commit.
+  for (const { url } of clients()) await expect.poll(() => listed(url)).not.toContain('api-19');
 });
 
 test('a crashed client blocks no requests, and its services move to another agent', async () => {
