@@ -81,6 +81,8 @@ export default defineConfig({
       }),
       // These allow no failed request, and therefore run apart from all other tests.
       project('faults', { ...withInstallations, maxWorkers: 2, sequence: { groupOrder: 1 } }),
+      // These allow none either, and a Kubernetes node with its pods needs two cores to itself.
+      project('kubernetes', { ...withInstallations, sequence: { groupOrder: 2 } }),
       project('unit', {
         experimental: { viteModuleRunner: false, nodeLoader: false },
         // Starting a process takes longer than running most test files.

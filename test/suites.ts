@@ -10,6 +10,7 @@ const ROOT = join(import.meta.dirname, '..');
 const FOLDERS = {
   smoke: ['test/smoke'],
   e2e: ['test/e2e', 'test/chaos'],
+  kubernetes: ['test/acceptance/helm'],
   acceptance: ['test/acceptance'],
   compute: ['test/compute'],
   faults: ['test/faults'],
@@ -38,7 +39,8 @@ export function testFiles(tier: Tier): TestFile[] {
 
 function isInDefaultTier({ project, tags }: TestFile): boolean {
   if (tags.includes('nightly') || tags.includes('long')) return false;
-  return project === 'acceptance' ? tags.includes('default-tier') : project !== 'compute';
+  if (project === 'compute' || project === 'kubernetes') return false;
+  return project !== 'acceptance' || tags.includes('default-tier');
 }
 
 function readTestFile(path: string): TestFile {

@@ -41,7 +41,7 @@ jobs:
         include: >-
           ${{ fromJSON(needs.plan.outputs.tier == 'default'
           && '[{"suites": "source test"}, {"suites": "faults"}, {"suites": "processes"}]'
-          || '[{"suites": "source test go-client docs"}, {"suites": "faults"}, {"suites": "compute"}, {"suites": "sequences"},
+          || '[{"suites": "source test go-client docs"}, {"suites": "faults"}, {"suites": "compute"}, {"suites": "sequences"}, {"suites": "kubernetes"},
           {"suites": "processes", "shard": "1/3"}, {"suites": "processes", "shard": "2/3"}, {"suites": "processes", "shard": "3/3"},
           {"suites": "consul", "consul": "1.16.4"}]') }}
     runs-on: ubuntu-24.04

@@ -1,8 +1,4 @@
-/**
- * The Helm chart, with the real Helm, Kubernetes, containerd and CoreDNS that `.ci/run` installs.
- *
- * @module-tag starts-first
- */
+/** The Helm chart, with the real Helm, Kubernetes, containerd and CoreDNS that `.ci/run` installs. */
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
