@@ -34,6 +34,7 @@ import {
   Holders,
   HostBoundService,
   LinkFinding,
+  ListedPlace,
   NodeInventory,
   PlacedService,
   PlacementChanges,
@@ -427,7 +428,7 @@ export const operatorLoad = readEndpoint('Operator.Load', {}, ClusterLoad);
 
 /** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = background(
-  readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace)),
+  readEndpoint('Floating.OnNode', { node: text() }, listOf(ListedPlace)),
 );
 /** The placements that a node has gained, or that have changed, after the index `since`. */
 export const floatingChanges = background(

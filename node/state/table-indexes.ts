@@ -89,7 +89,17 @@ export function raiseNode(tables: Tables, nodeKey: string, index: number): void 
 
 export function markRemoved(tables: Tables, nodeKey: string, index: number): void {
   tables.indexes.delete(nodeEntry(nodeKey));
+  tables.indexes.delete(sharingEntry(nodeKey));
   tables.indexes.set(NODE_REMOVAL, index);
+}
+
+/** When another node last took the ID of a check that is placed on this one, ≥ 0. */
+export function sharingIndex(tables: Tables, nodeKey: string): number {
+  return tables.indexes.get(sharingEntry(nodeKey)) ?? 0;
+}
+
+export function raiseSharing(tables: Tables, nodeKey: string, index: number): void {
+  tables.indexes.set(sharingEntry(nodeKey), index);
 }
 
 export function nodeRemovalIndex(tables: Tables): number {
@@ -153,6 +163,10 @@ export function highestIndex(tables: Tables): number {
 /** Joined for the same reason as a `compoundKey`. */
 function nodeEntry(nodeKey: string): string {
   return ['node', nodeKey].join('.');
+}
+
+function sharingEntry(nodeKey: string): string {
+  return ['sharing', nodeKey].join('.');
 }
 
 function serviceEntry(service: string): string {

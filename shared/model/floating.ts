@@ -47,8 +47,16 @@ export const FloatingPlace = struct('The placement of a floating service.', {
 });
 export type FloatingPlace = Static<typeof FloatingPlace>;
 
+export const ListedPlace = struct('A placement as its assigned agent lists it.', {
+  ...FloatingPlace.fields,
+  sharedChecks: optional(
+    listOf(text(), 'The IDs of its checks that other services use too. They can change within a generation.'),
+  ),
+});
+export type ListedPlace = Static<typeof ListedPlace>;
+
 export const PlacementChanges = struct("The changes to a node's placements, without removals.", {
-  changed: listOf(FloatingPlace),
+  changed: listOf(ListedPlace),
   count: int("The number of all the node's placements."),
   generationSum: int('The sum of their generations.'),
 });
@@ -167,7 +175,7 @@ export type Renewal = Static<typeof Renewal>;
 export const PlacedService = struct(
   "A floating service as sent to its assigned agent, with each check's status from the catalog.",
   {
-    ...FloatingPlace.fields,
+    ...ListedPlace.fields,
     since: int('Index since which the service has been continuously assigned to this node.'),
     parts: listOf(FloatingPart, 'The service itself, then its sidecar if it has one.'),
     waits: optional(listOf(StoredWait)),
@@ -178,7 +186,6 @@ export const PlacedService = struct(
     sharesId: optional(
       bool('Another host may have succeeded it, so it is removed once it has long been critical.'),
     ),
-    sharedChecks: optional(listOf(text(), 'The IDs of its checks that other services have asked for too.')),
     predecessors: optional(
       listOf(
         struct('A host whose instance it has replaced, and whose heartbeats do not count until that time.', {

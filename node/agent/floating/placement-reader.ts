@@ -1,13 +1,13 @@
 /** Reads an agent's placements. Of a long list, only the changes are transferred and compared. */
 
 import type { Clock } from '../../../shared/env.ts';
-import type { FloatingPlace, PlacementTotals } from '../../../shared/model/floating.ts';
+import type { ListedPlace, PlacementTotals } from '../../../shared/model/floating.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { floatingChanges, floatingOnNode } from '../../rpc/endpoints.ts';
 import { type LocalState, MIN_PLACEMENTS } from '../local/local-state.ts';
 
 export interface Listing {
-  readonly places: readonly FloatingPlace[];
+  readonly places: readonly ListedPlace[];
   /** Set if `places` holds only the changes since the last accepted listing. */
   readonly totals?: PlacementTotals;
 }
@@ -79,7 +79,7 @@ export class PlacementReader {
   }
 
   /** Changes omit removals, which cause a count mismatch. The sum reveals a lagging server or a restored state. */
-  #addsUp(changed: readonly FloatingPlace[], totals: PlacementTotals): boolean {
+  #addsUp(changed: readonly ListedPlace[], totals: PlacementTotals): boolean {
     let { count, generationSum } = this.#local.placementTotals;
     for (const { id, generation } of changed) {
       const local = this.#local.placement(id);

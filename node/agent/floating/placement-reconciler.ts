@@ -415,6 +415,7 @@ export class PlacementReconciler {
         await this.#fetch(plan.fetch.slice(at, at + FETCH_BATCH_SIZE));
       this.progress.applied(index);
     } finally {
+      for (const place of listing.places) registry.state.addSharedChecks(place);
       // Later changes omit a missing placement, and the removal of one with its generation would balance the totals.
       if (
         plan.fetch.some(({ id, generation }) => (registry.state.placement(id)?.generation ?? 0) < generation)

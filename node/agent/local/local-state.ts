@@ -8,7 +8,7 @@ import { targetOf } from '../../../shared/instances/check-targets.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import type { ItemKind } from '../../../shared/model/final-removals.ts';
-import type { PlacedService, PlacementTotals } from '../../../shared/model/floating.ts';
+import type { ListedPlace, PlacedService, PlacementTotals } from '../../../shared/model/floating.ts';
 import { maintenanceEndOf } from '../../../shared/model/timed-maintenance.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { PendingCallers } from './pending-callers.ts';
@@ -183,6 +183,21 @@ export class LocalState {
     for (const [serviceId] of this.#placed.values()) {
       const floating = serviceId === undefined ? undefined : this.#serviceRecords.get(serviceId)?.floating;
       if (floating !== undefined) yield floating;
+    }
+  }
+
+  /** Removes none, because the list may come from a lagging server. Triggers no sync. */
+  addSharedChecks({ generation, id, sharedChecks }: ListedPlace): void {
+    if (sharedChecks === undefined) return;
+    const before = this.placement(id);
+    if (before?.generation !== generation) return;
+    const floating = {
+      ...before,
+      sharedChecks: [...new Set([...(before.sharedChecks ?? []), ...sharedChecks])],
+    };
+    for (const serviceId of this.placedIds(id)) {
+      const record = this.#serviceRecords.get(serviceId);
+      if (record !== undefined) this.#serviceRecords.set(serviceId, { ...record, floating });
     }
   }
 

@@ -52,6 +52,7 @@ import {
   SERF_HEALTH,
 } from './checks.ts';
 import {
+  announceSharing,
   currentParts,
   floatingOn,
   isPlacedCheck,
@@ -78,8 +79,7 @@ export function* register(change: Change, request: RegisterRequest): Steps<void>
   // This comes first, while a returning agent's departures show that the IDs were already shared.
   for (const { CheckID, Type } of checks) {
     const sharing = Type === 'ttl' ? newlySharing(tables, request.Node, CheckID) : undefined;
-    // Its agent reads the placement again only for a new generation.
-    if (sharing !== undefined) storeFloating(change, { ...sharing, generation: change.index });
+    if (sharing !== undefined) announceSharing(change, sharing);
   }
   admitRegistration(tables, request);
   yield* registerNode(change, request);

@@ -15,6 +15,7 @@ import type {
   FloatingResult,
   HeldInstance,
   Holders,
+  ListedPlace,
   PlacedService,
   PlacementChanges,
   PlacementTotals,
@@ -32,7 +33,7 @@ import { internDeep } from '../collections/interning.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { FloatingRecord } from '../records.ts';
 import { CLUSTER, invalidateSessionsOfCheck } from '../sessions/sessions.ts';
-import { raiseTable, restoredIndex } from '../table-indexes.ts';
+import { raiseSharing, raiseTable, restoredIndex, sharingIndex } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureFloating } from '../undo/capture.ts';
@@ -56,6 +57,15 @@ export function storeFloating(change: Change, record: FloatingRecord): void {
     touch(change, before);
     endSessionsOfGone(change, before);
   }
+}
+
+/**
+ * Tells the assigned agent that another node has taken one of its check IDs. The record stays as it is: its generation
+ * is the version of its owner's conditional edits, and the other check may be another team's.
+ */
+export function announceSharing(change: Change, record: FloatingRecord): void {
+  raiseSharing(change.tables, nameKey(record.node), change.index);
+  touch(change, record);
 }
 
 /** Wakes no agent, because the assigned one has sent the result. */
@@ -324,19 +334,33 @@ function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
   return { id, node, generation };
 }
 
-/** The placements assigned to a node, ordered by generation. */
-export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlace[]> {
-  const value = floatingOn(tables, nameKey(node)).map(placeOf);
-  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
+function listedPlace(tables: Tables, record: FloatingRecord): ListedPlace {
+  const sharedChecks = sharedChecksOf(tables, record);
+  return sharedChecks.length === 0 ? placeOf(record) : { ...placeOf(record), sharedChecks };
 }
 
-/** After a restore, every placement counts as changed, because its generation may belong to another history. */
+/** No agent is woken when a check ID ceases to be shared. */
+function listing<T>(node: string, value: T, count: number): QueryResult<T> {
+  const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * count);
+  return { ...result, unwatched: [topic.checksInState('any'), topic.heartbeatRoutes] };
+}
+
+/** The placements assigned to a node, ordered by generation. */
+export function placedOn(tables: Tables, node: string): QueryResult<ListedPlace[]> {
+  const value = floatingOn(tables, nameKey(node)).map((record) => listedPlace(tables, record));
+  return listing(node, value, value.length);
+}
+
+/**
+ * Every placement counts as changed after a restore, because its generation may belong to another history, and after a
+ * check ID has become shared, which no generation shows.
+ */
 export function placementChanges(tables: Tables, node: string, since: number): QueryResult<PlacementChanges> {
-  const knownIndex = since < restoredIndex(tables) ? 0 : since;
+  const knownIndex = since < Math.max(restoredIndex(tables), sharingIndex(tables, nameKey(node))) ? 0 : since;
   const newer = { ...keysUnder(nameKey(node)), from: generationKey(node, knownIndex + 1, '') };
   const totals = tables.floatingTotals.get(nameKey(node)) ?? NO_PLACEMENTS;
-  const value = { changed: tables.floatingByNode.values(newer).map(placeOf), ...totals };
-  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.changed.length);
+  const changed = tables.floatingByNode.values(newer).map((record) => listedPlace(tables, record));
+  return listing(node, { changed, ...totals }, changed.length);
 }
 
 /**
@@ -359,19 +383,15 @@ export function placedServices(
 
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
-  const { id, node, generation, since, waits, renewals, gateway, origin } = record;
-  const sharedChecks = sharedChecksOf(tables, record);
+  const { since, waits, renewals, gateway, origin } = record;
   return {
-    id,
-    node,
-    generation,
+    ...listedPlace(tables, record),
     since,
     parts: currentParts(tables, record),
     ...(waits && { waits: [...waits] }),
     ...(renewals && { renewals: [...renewals] }),
     ...(gateway !== undefined && { gateway }),
     ...(sharesServiceId(record) && { sharesId: true }),
-    ...(sharedChecks.length > 0 && { sharedChecks }),
     ...(origin?.predecessors && { predecessors: [...origin.predecessors] }),
   };
 }

@@ -1,6 +1,7 @@
 /** Whose heartbeats reach an agent-local, shared or replaced check while its agent or the servers are down, with default-deny ACLs. */
 
 import { describe, expect, test } from 'vitest';
+import { MIN_PLACEMENTS } from '../../../node/agent/local/local-state.ts';
 import { CLIENTS, SERVERS, SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
 
@@ -97,6 +98,27 @@ describe.each([
         await forgetRoutes();
         await loseServers({ others: ['client1'] });
         expect([await beat(B), await beat(A), await beat(B)]).toEqual(['refused', 'applied', 'refused']);
+      }),
+  );
+
+  // An agent reads only the changes to a long list of placements.
+  test.each([0, MIN_PLACEMENTS])(
+    'beside %i other placements, a later agent-local check leaves the version of a floating one alone',
+    (others) =>
+      run(async ({ beat, cluster, forgetRoutes, from, loseServers, register }) => {
+        for (let i = 0; i < others; i++)
+          await from(A, 'service/register', { body: { ID: `a-other-${i}`, Name: 'a-other' }, ...FLOATING });
+        await register(A, {}, FLOATING);
+        const versionOfFloating = async () =>
+          (
+            await cluster.ok('GET', 'internal/proconsul/definitions?service-id=a-web', { via: 'client2' })
+          ).find(({ Node }) => Node === 'client2').Version;
+        const before = await versionOfFloating();
+        await register(B, {}, { via: 'client1' });
+        expect(await versionOfFloating()).toBe(before);
+        await forgetRoutes();
+        await loseServers({ others: ['client1'] });
+        expect([await beat(B), await beat(A)]).toEqual(['refused', 'applied']);
       }),
   );
 
