@@ -75,6 +75,7 @@ export function aclViewOf(name: string, { authorizer }: Caller, args: unknown): 
   if (filter === undefined) return undefined;
   const parts = filter.by.map((each) => {
     if (each === 'secrets') return authorizer.allows('acl', 'write') ? 'all' : 'none';
+    if (each === 'node-write') return authorizer.visibilityKey('node', 'write');
     if (each === 'key-write') return authorizer.visibilityKey('key', 'write');
     return each === 'service-write'
       ? authorizer.visibilityKey('service', 'write')

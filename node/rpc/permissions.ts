@@ -51,6 +51,7 @@ import {
   visibleMethod,
   visibleNodes,
   visibleOutcome,
+  visiblePlaces,
   visibleQuery,
   visibleSessions,
   visibleToken,
@@ -59,8 +60,11 @@ import {
 } from './visible.ts';
 import { visibleUndoItems } from './visible-undo.ts';
 
-/** `secrets` is the permission to see token secrets embedded in objects; `service-write` reveals check secrets, and it and `key-write` authors. */
-type Dependence = Resource | 'secrets' | 'service-write' | 'key-write';
+/**
+ * `secrets` is the permission to see token secrets embedded in objects. `service-write` reveals check secrets and authors,
+ * `key-write` authors, and `node-write` the check IDs of a node's placements.
+ */
+type Dependence = Resource | 'secrets' | 'service-write' | 'key-write' | 'node-write';
 
 export interface ReadPermission<Args, Result> {
   /** The endpoint needs no authorization and ignores unknown tokens. */
@@ -520,8 +524,14 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   internalNodeInfo: { filter: { by: ['node', 'service'], keep: visibleNodes } },
 
   catalogDefinitions: { filter: { by: ['node', 'service', 'service-write'], keep: visibleDefinitions } },
-  floatingOnNode: NODE_READ,
-  floatingChanges: NODE_READ,
+  floatingOnNode: { ...NODE_READ, filter: { by: ['node', 'node-write'], keep: visiblePlaces } },
+  floatingChanges: {
+    ...NODE_READ,
+    filter: {
+      by: ['node', 'node-write'],
+      keep: (changes, aclFilter) => ({ ...changes, changed: visiblePlaces(changes.changed, aclFilter) }),
+    },
+  },
   floatingInventory: {
     ...NODE_WRITE,
     filter: { by: ['node', 'service'], keep: visibleInventory },

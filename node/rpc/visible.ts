@@ -4,7 +4,7 @@ import { permissionDenied } from '../../shared/errors.ts';
 import { redacted } from '../../shared/instances/redaction.ts';
 import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry, InstanceChanges, InstanceName } from '../../shared/model/catalog.ts';
-import type { NodeInventory } from '../../shared/model/floating.ts';
+import type { ListedPlace, NodeInventory } from '../../shared/model/floating.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { KvVersions } from '../../shared/model/kv-versions.ts';
@@ -58,6 +58,14 @@ export function visibleInventory(found: NodeInventory | null, filter: AclFilter)
   if (found === null) return null;
   const services = filter.list(found.services, ({ Service }) => filter.canRead('service', Service));
   return { ...found, services, checks: visibleChecks(found.checks, filter) };
+}
+
+/** Check IDs are part of a placement's definition, which only a token that may write its node can read. */
+export function visiblePlaces(places: ListedPlace[], filter: AclFilter): ListedPlace[] {
+  return places.map((place) => {
+    if (place.sharedChecks === undefined || filter.writes('node', place.node)) return place;
+    return { id: place.id, node: place.node, generation: place.generation };
+  });
 }
 
 export function visibleSessions(sessions: Session[], filter: AclFilter): Session[] {

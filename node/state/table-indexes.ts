@@ -93,7 +93,7 @@ export function markRemoved(tables: Tables, nodeKey: string, index: number): voi
   tables.indexes.set(NODE_REMOVAL, index);
 }
 
-/** When another node last took the ID of a check that is placed on this one, ≥ 0. */
+/** When another node last began to use the ID of a check that is placed on this one, ≥ 0. */
 export function sharingIndex(tables: Tables, nodeKey: string): number {
   return tables.indexes.get(sharingEntry(nodeKey)) ?? 0;
 }

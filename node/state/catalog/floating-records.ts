@@ -60,11 +60,13 @@ export function storeFloating(change: Change, record: FloatingRecord): void {
 }
 
 /**
- * Tells the assigned agent that another node has taken one of its check IDs. The record stays as it is: its generation
+ * Tells the assigned agent that another node also uses one of its check IDs. The record stays as it is: its generation
  * is the version of its owner's conditional edits, and the other check may be another team's.
  */
 export function announceSharing(change: Change, record: FloatingRecord): void {
-  raiseSharing(change.tables, nameKey(record.node), change.index);
+  const nodeKey = nameKey(record.node);
+  // The entry is removed with its node, which a placement can outlive.
+  if (change.tables.nodes.get(nodeKey)) raiseSharing(change.tables, nodeKey, change.index);
   touch(change, record);
 }
 
@@ -339,7 +341,7 @@ function listedPlace(tables: Tables, record: FloatingRecord): ListedPlace {
   return sharedChecks.length === 0 ? placeOf(record) : { ...placeOf(record), sharedChecks };
 }
 
-/** No agent is woken when a check ID ceases to be shared. */
+/** A result with a node's places. Their shared IDs also depend on other nodes' checks and departures, which wake no agent. */
 function listing<T>(node: string, value: T, count: number): QueryResult<T> {
   const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * count);
   return { ...result, unwatched: [topic.checksInState('any'), topic.heartbeatRoutes] };

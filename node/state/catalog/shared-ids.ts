@@ -39,7 +39,7 @@ function ttlIdsOf({ parts }: FloatingRecord): string[] {
   );
 }
 
-/** Whether another agent than the assigned one has a TTL check with this ID, or has left with one. */
+/** Whether another agent than the assigned one has a TTL check with this ID, or has left with any check that has it. */
 function isAlsoLocal(tables: Tables, assigned: string, checkId: string): boolean {
   if (clusterLevel(tables) < 11) return false;
   let isFound = departuresOf(tables, itemKey('check', checkId)).length > 0;
