@@ -1,4 +1,8 @@
-/** The whole gateway in simulated time, in front of an agent with a service whose list exceeds the response buffer. */
+/**
+ * The whole gateway in simulated time, in front of an agent with a service whose list exceeds the response buffer.
+ *
+ * @module-tag unit-isolated
+ */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '../../shared/env.ts';
