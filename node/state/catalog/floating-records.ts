@@ -65,7 +65,7 @@ export function storeFloating(change: Change, record: FloatingRecord): void {
  */
 export function announceSharing(change: Change, record: FloatingRecord): void {
   const nodeKey = nameKey(record.node);
-  // The entry is removed with its node, which a placement can outlive.
+  // The sharing index is removed with its node, which a placement can outlive.
   if (change.tables.nodes.get(nodeKey)) raiseSharing(change.tables, nodeKey, change.index);
   touch(change, record);
 }
@@ -338,13 +338,19 @@ function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
 
 function listedPlace(tables: Tables, record: FloatingRecord): ListedPlace {
   const sharedChecks = sharedChecksOf(tables, record);
-  return sharedChecks.length === 0 ? placeOf(record) : { ...placeOf(record), sharedChecks };
+  if (sharedChecks.length === 0) return placeOf(record);
+  // ACL rules decide by the node's current spelling who may see the IDs.
+  const node = tables.nodes.get(nameKey(record.node))?.node.Node ?? record.node;
+  return { ...placeOf(record), node, sharedChecks };
 }
 
-/** A result with a node's places. Their shared IDs also depend on other nodes' checks and departures, which wake no agent. */
+/**
+ * A result with a node's places. While it is cached, it may list an ID that is no longer shared, which agents would keep
+ * anyway. Depending on all checks would keep a long list from being cached.
+ */
 function listing<T>(node: string, value: T, count: number): QueryResult<T> {
   const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * count);
-  return { ...result, unwatched: [topic.checksInState('any'), topic.heartbeatRoutes] };
+  return { ...result, unwatched: [topic.node(node), topic.heartbeatRoutes] };
 }
 
 /** The placements assigned to a node, ordered by generation. */

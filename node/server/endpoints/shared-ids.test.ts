@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { runToCompletion } from '../../lib/steps.ts';
 import { aclViewOf, filterResult } from '../../rpc/access.ts';
@@ -9,7 +9,8 @@ import {
   floatingOnNode,
   floatingRegister,
 } from '../../rpc/endpoints.ts';
-import { Harness } from '../../server/testing/harness.ts';
+import { sharingIndex } from '../../state/table-indexes.ts';
+import { Harness } from '../testing/harness.ts';
 import {
   check,
   deregistration,
@@ -17,8 +18,7 @@ import {
   floatingPart,
   registration,
   service,
-} from '../../server/testing/samples.ts';
-import { sharingIndex } from '../table-indexes.ts';
+} from '../testing/samples.ts';
 
 let harness: Harness;
 
@@ -32,19 +32,28 @@ beforeEach(() => {
 const share = () =>
   harness.write(catalogRegister, registration('n2', { Check: check('alive', 'passing', { Type: 'ttl' }) }));
 
-test.each([floatingOnNode, floatingChanges])('$name shows shared IDs only with node:write', (endpoint) => {
-  share();
-  const args = { node: 'n1', since: 0 };
-  const seenWith = (level) => {
-    const rules = [{ resource: 'node', name: '', isPrefix: true, level }];
+describe.each([floatingOnNode, floatingChanges])('$name', (endpoint) => {
+  /** The shared IDs that a token with this one node rule sees. */
+  const seenWith = (level, name) => {
+    const args = { node: name, since: 0 };
+    const rules = [{ resource: 'node', name, isPrefix: false, level }];
     const authorizer = createAuthorizer([{ name: 'p', rules }], 'deny');
     const view = aclViewOf(endpoint.name, { accessor: 'someone', authorizer }, args);
-    const all = harness.value(endpoint, args);
-    const value = view ? runToCompletion(filterResult(endpoint.name, all, args, view)).value : all;
-    return (value.changed ?? value).map(({ id, sharedChecks }) => [id, sharedChecks]);
+    const { value } = runToCompletion(filterResult(endpoint.name, harness.value(endpoint, args), args, view));
+    return (value.changed ?? value).map(({ sharedChecks }) => sharedChecks);
   };
-  expect(seenWith('write')).toEqual([['web', ['alive']]]);
-  expect(seenWith('read')).toEqual([['web', undefined]]);
+
+  test('shows shared IDs only with node:write', () => {
+    share();
+    expect([seenWith('write', 'n1'), seenWith('read', 'n1')]).toEqual([[['alive']], [undefined]]);
+  });
+
+  test("goes by the catalog's spelling of the node", () => {
+    share();
+    expect(seenWith('write', 'N1')).toEqual([undefined]);
+    harness.write(catalogRegister, registration('N1', { Address: '192.0.2.7' }));
+    expect([seenWith('write', 'N1'), seenWith('write', 'n1')]).toEqual([[['alive']], [undefined]]);
+  });
 });
 
 test.each(['before', 'after'])('a node that is removed %s an ID becomes shared leaves no index', (when) => {
