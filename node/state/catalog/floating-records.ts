@@ -345,8 +345,8 @@ function listedPlace(tables: Tables, record: FloatingRecord): ListedPlace {
 }
 
 /**
- * A result with a node's places. While it is cached, it may list an ID that is no longer shared, which agents would keep
- * anyway. Depending on all checks would keep a long list from being cached.
+ * A result with a node's places. While it is cached, it may list an ID that is no longer shared, or lack one that only a
+ * departed check without a TTL has. Depending on all checks would keep a long list from being cached.
  */
 function listing<T>(node: string, value: T, count: number): QueryResult<T> {
   const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * count);
