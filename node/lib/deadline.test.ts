@@ -31,6 +31,18 @@ test('time without a core refuses nothing', () => {
   expect(withinDeadline(idle, tooSlow)).toBe('timed-out');
 });
 
+test('a long pause and then time without a core refuse nothing', () => {
+  let [attempts, user] = [0, 0];
+  const usage = vi.spyOn(process, 'threadCpuUsage').mockImplementation(() => ({ user, system: 0 }));
+  onTestFinished(() => usage.mockRestore());
+  const work = () => {
+    user += ++attempts === 1 ? 100_000 : 1000;
+    if (attempts <= 2) for (;;);
+    return 'done';
+  };
+  expect(withinDeadline(work, tooSlow)).toBe('done');
+});
+
 test("the first call warms up the library's compiler before its deadline starts", async () => {
   const fresh = await import(`${import.meta.resolve('./deadline.ts')}?fresh`);
   const add = vi.spyOn(RE2Set.prototype, 'add');

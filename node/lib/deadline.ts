@@ -8,7 +8,7 @@ import { compilePattern } from './filter/pattern.ts';
 
 /** The CPU time of one attempt, and so of the longest part that cannot be resumed. */
 const ATTEMPT_MS = 30;
-/** No further attempt begins after this much. */
+/** No further attempt begins after this much. Each counts for at most `ATTEMPT_MS`. */
 const TOTAL_MS = 50;
 /** Limits the overshoot if a starved process suddenly gets a whole core. */
 const MAX_STRETCH = 2;
@@ -33,9 +33,9 @@ export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
   if (!hasDescriptors()) return work();
   runner ??= createRunner();
   const { script, context } = runner;
-  const startMs = cpuMs();
   let [timeoutMs, usedMs] = [ATTEMPT_MS, 0];
-  for (let attempt = 1; attempt <= 2 || usedMs < TOTAL_MS; attempt++) {
+  while (usedMs < TOTAL_MS) {
+    const startMs = cpuMs();
     context.work = work;
     try {
       return script.runInContext(context, { timeout: Math.ceil(timeoutMs), displayErrors: false });
@@ -44,9 +44,10 @@ export function withinDeadline<T>(work: () => T, tooSlow: () => Error): T {
     } finally {
       context.work = undefined;
     }
-    const attemptMs = cpuMs() - startMs - usedMs;
-    usedMs += attemptMs;
-    const wantedMs = attempt === 1 ? ATTEMPT_MS : Math.min(ATTEMPT_MS, 2 * ATTEMPT_MS - usedMs);
+    const attemptMs = cpuMs() - startMs;
+    // A garbage collection cannot be interrupted, and must not use up the later attempts.
+    usedMs += Math.min(attemptMs, ATTEMPT_MS);
+    const wantedMs = Math.min(ATTEMPT_MS, 2 * ATTEMPT_MS - usedMs);
     timeoutMs *= Math.min(MAX_STRETCH, wantedMs / Math.min(attemptMs, timeoutMs));
   }
   throw tooSlow();
