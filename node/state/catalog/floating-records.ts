@@ -45,6 +45,9 @@ import { touchHealth } from './instances.ts';
 import { sharedChecksOf, sharesServiceId } from './shared-ids.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
+const MAX_SCANNED_CHECKS = 16;
+/** The IDs in each longer list of checks, because a request may ask for every one of them. */
+const checkKeys = new WeakMap<FloatingPart['checks'], ReadonlySet<string>>();
 
 /** Replaces the record with the same ID and notifies its old and new assigned agent. */
 export function storeFloating(change: Change, record: FloatingRecord): void {
@@ -233,7 +236,11 @@ export function otherCheckOwner(tables: Tables, checkId: string, serviceId: stri
 }
 
 function hasCheck({ checks }: FloatingPart, checkId: string): boolean {
-  return checks.some(({ check }) => nameKey(check.CheckID) === nameKey(checkId));
+  const key = nameKey(checkId);
+  if (checks.length <= MAX_SCANNED_CHECKS) return checks.some(({ check }) => nameKey(check.CheckID) === key);
+  const keys = checkKeys.get(checks) ?? new Set(checks.map(({ check }) => nameKey(check.CheckID)));
+  checkKeys.set(checks, keys);
+  return keys.has(key);
 }
 
 /** Whether a check of the catalog is part of a placement on its node. */
@@ -241,8 +248,7 @@ export function isPlacedCheck(tables: Tables, nodeKey: string, checkId: string):
   if (tables.floating.size === 0) return false;
   const check = tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
   const record = check === undefined ? undefined : placedHere(tables, nodeKey, check.ServiceID);
-  const checks = record?.parts.flatMap((part) => part.checks) ?? [];
-  return checks.some((known) => nameKey(known.check.CheckID) === nameKey(checkId));
+  return record?.parts.some((part) => hasCheck(part, checkId)) ?? false;
 }
 
 /** @throws Refusal when the placement is gone, elsewhere, or has changed since */
