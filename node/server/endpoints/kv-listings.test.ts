@@ -1,9 +1,12 @@
+import { Readable } from 'node:stream';
+import { json } from 'node:stream/consumers';
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import type { Rule } from '../../acl/rules.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import { runToCompletion } from '../../lib/steps.ts';
+import { chunksOf } from '../../rpc/chunked-body.ts';
 import { kvApply, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { Harness, readHandler } from '../testing/harness.ts';
 import { kvWrite } from '../testing/samples.ts';
@@ -57,4 +60,17 @@ test.each([
     expect(filtered(kvListKeys)).toEqual([[...new Set(names)], entries.length < all.length, index]);
   };
   await fc.assert(fc.property(listing, holds), { seed: 1, numRuns });
+});
+
+test('a listing of more than 16 MiB is streamed, but never built in one piece', async () => {
+  const harness = new Harness();
+  for (let i = 0; i < 40; i++) harness.write(kvApply, kvWrite('set', `${i % 2}/${i}`, 'x'.repeat(400_000)));
+  const meta = { index: 1, knownLeader: true, lastContactMs: 0 };
+  const under = (prefix) => harness.readCache.current(readHandler(kvList), { prefix }, undefined);
+  expect((await under('0/')).read(meta).value).toHaveLength(20);
+  const all = await under('');
+  const build = vi.spyOn(all.found.value, 'slice');
+  expect(() => all.read(meta)).toThrow('larger than 16 MiB');
+  expect(build).not.toHaveBeenCalled();
+  expect(await json(Readable.from(chunksOf(all.json(meta, false).body)))).toHaveLength(40);
 });

@@ -4,10 +4,11 @@ import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { compactBytes } from '../../../shared/http/body.ts';
 import type { Flow } from '../../../shared/load/scheduler.ts';
 import { type RenderedPart, renderInParts } from '../../lib/json-parts.ts';
-import { LazyList, materialize } from '../../lib/lazy-list.ts';
+import { LazyList } from '../../lib/lazy-list.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
 import { CHUNK_LENGTH, ChunkedBody, type JsonBody, SEGMENT_BYTES } from '../../rpc/chunked-body.ts';
+import { wholeValue } from '../../rpc/whole-replies.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { TimeSlicer } from './time-slicer.ts';
 
@@ -67,8 +68,9 @@ export class CachedResult {
     return new CachedResult(this.found, index, this.#hooks, this.#texts);
   }
 
+  /** @throws ConsulError like `wholeValue` */
   read(meta: ReadMeta): ReadReply<unknown> {
-    return { meta, value: materialize(this.found.value) };
+    return { meta, value: wholeValue(this.found.value) };
   }
 
   json(meta: ReadMeta, pretty: boolean): JsonReply {

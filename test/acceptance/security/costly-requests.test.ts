@@ -21,6 +21,7 @@ const REFUSED = {
     'snapshotRestore',
     'snapshotRestoreExact',
   ],
+  'a tree that is small enough to return without streaming': ['KVS.List'],
   'other headers': ['dnsQueryPost', 'internalMux'],
 };
 
