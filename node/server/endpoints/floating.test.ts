@@ -16,6 +16,7 @@ import {
   floatingResults,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
+import { otherCheckOwner } from '../../state/catalog/floating-records.ts';
 import { Store } from '../../state/store.ts';
 import { levelRaised } from '../level-gate.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
@@ -419,4 +420,14 @@ it('wakes the watchers of a service without an address when the level begins to 
   });
   harness.raiseLevel();
   expect([isWoken, read().value[0].HasNoAddress, read().index > before.index]).toEqual([true, true, true]);
+});
+
+it('finds the owner of a check in a long list after that list has changed', () => {
+  const checks = Array.from({ length: 40 }, (_, i) => floatingCheck(`c${i}`, 'web', 'passing'));
+  harness.write(floatingRegister, web('n1', { parts: [floatingPart(service('web', 'web'), checks)] }));
+  const owners = () => ['c0', 'added'].map((id) => otherCheckOwner(harness.store.tables, id, 'db'));
+  expect(owners()).toEqual(['web', undefined]);
+  const set = [floatingCheck('added', 'web', 'passing')];
+  harness.write(floatingChecks, { id: 'web', node: 'n1', set, remove: ['c0'] });
+  expect(owners()).toEqual([undefined, 'web']);
 });
