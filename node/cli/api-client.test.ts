@@ -1,4 +1,8 @@
-/** How flags and environment variables map to requests, and failures to Consul's error messages. */
+/**
+ * How flags and environment variables map to requests, and failures to Consul's error messages.
+ *
+ * @module-tag unit-isolated
+ */
 
 import dns from 'node:dns';
 import { once } from 'node:events';
